@@ -8,6 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from plasmatui.model.command import CommandError
+from plasmatui.model.consequences import Reboot
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import RebootOrder, RecoverOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.words import OperationState
@@ -137,6 +138,13 @@ def test_node_that_the_plan_has_spared_is_rebooted_only_by_a_retry(rack, monkeyp
     assert rack.cli("reboot", "node04,node05", "-y", "--soak=1", "--if-needed").code != 0
     assert rebooted(rack) == ["node05"]
     assert (rack.cli("ops", "retry", "1", "-y").code, rebooted(rack)) == (0, ["node04", "node05"])
+
+
+def test_plan_says_whether_a_node_reboots(rack):
+    system_of(rack, "node04").files.put("/run/reboot-required", b"")
+    orders = (order("true"), order(if_needed=True), order("true", if_needed=True))
+    plans = [Operator(rack).plan(each, "node04").nodes[0] for each in orders]
+    assert [plan.consequences.reboots for plan in plans] == [Reboot.YES, Reboot.YES, Reboot.UNKNOWN]
 
 
 def test_plan_refuses_a_command_for_a_login_without_root(rack):

@@ -93,7 +93,11 @@ class Owner:
         site.until(lambda: not is_still_shown(), 60, pause=30)
         if is_still_shown():
             line = step["then"].removeprefix("plasmatui ")
-            site.type(line if line.startswith("ops release") else f"{line} -y --detach")
+            line = line if line.startswith("ops release") else f"{line} -y --detach"
+            if "Wait for its end" in site.type(line).err:
+                site.until(lambda: not site.operations(), 1800)
+                if is_still_shown():
+                    site.type(line)
             time.sleep(2)
 
 

@@ -10,6 +10,7 @@ from plasmatui.nix.disks.layout import Part
 
 WHOLE = Part("disk", content=Part("filesystem", format="xfs"))
 DIVIDED = Part("disk", content=Part("gpt", partitions={"srv": Part(content=Part("luks"))}))
+RAW = Part("disk", content=Part("gpt", partitions={"osd": Part()}))
 
 
 @pytest.mark.parametrize(
@@ -20,6 +21,7 @@ DIVIDED = Part("disk", content=Part("gpt", partitions={"srv": Part(content=Part(
         (WHOLE, {"signature": "ext4", "contents": "ext4"}, "it holds ext4, where the layout has xfs on the whole disk"),
         (WHOLE, {"table": "gpt", "parts": (("data", "xfs"),)}, "on the whole disk"),
         (DIVIDED, {}, ""),
+        (RAW, {"table": "gpt", "parts": (("disk-data-osd", "ceph_bluestore"),)}, ""),
         (DIVIDED, {"table": "gpt", "parts": (("disk-data-srv", "crypto_LUKS"),)}, ""),
         (DIVIDED, {"table": "gpt", "parts": (("disk-data-srv", ""),)}, ""),
         (

@@ -11,17 +11,14 @@ from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
-from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.life_signs import LastScreen, LifeSigns
 from plasmatui.model.next_step import ByHand, Run, Wait
 from plasmatui.model.node import (
     Attempt,
     BmcState,
-    Finding,
     Node,
     NodeLock,
-    NodeState,
     PlanCheck,
     PowerState,
     StageState,
@@ -29,21 +26,15 @@ from plasmatui.model.node import (
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, ProvisionOrder, UpdateOrder
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
-from plasmatui.model.words import BmcStatus, Lifecycle, OperationState, Power, Stage
+from plasmatui.model.words import Lifecycle, OperationState, Power, Stage
 from plasmatui.report import next_steps
 from plasmatui.report.advice import step_json, step_text
 from plasmatui.report.next_steps import Situation
+from tests.support.states import BOOTED, DEAD_BMC, OFF, STOPPED, group, node
 
 NOW = 10_000.0
-STOPPED = StageState(Stage.FIRST_BOOT, 100.0, outcome="stopped")
 SILENT = LifeSigns(is_silent=True)
 GUARDED = (PlanCheck("recover", "etcd would be left with 1 of 3 voters.", ("--override-quorum", "lab"), True),)
-
-
-def node(name, *ids, power=Power.ON, **fields):
-    findings = tuple(Finding(id_, FINDINGS[id_].severity, FINDINGS[id_].cause, "", 100.0) for id_ in ids)
-    fields = {"bmc": BmcState(BmcStatus.UP), "holds_system": True, **fields}
-    return NodeState(name, PowerState(power), findings=findings, **fields)
 
 
 def site(*states, failed=()):
@@ -55,11 +46,11 @@ def failure(kind, error="timeout", **fields):
 
 
 def test_node_without_a_problem_has_no_step():
-    assert site(node("n1"), node("n2", power=Power.OFF)).steps() == []
+    assert site(node("n1"), node("n2", power=OFF)).steps() == []
 
 
 def test_nodes_that_need_the_same_share_one_step():
-    off = [node(f"n{number}", "power-lost", power=Power.OFF) for number in (1, 2, 3)]
+    off = [node(f"n{number}", "power-lost", power=OFF) for number in (1, 2, 3)]
     dead = [node(name, "node-down", bmc=BmcState(finding="bmc-unreachable")) for name in ("n4", "n5")]
     power_on, by_hand = site(*off, *dead).steps()
     assert step_json(power_on)["command"] == "plasmatui power on 'n[1-3]'"
@@ -89,7 +80,7 @@ def test_attempt_that_lacked_its_means_leads_to_them_and_not_to_the_disks():
 @pytest.mark.parametrize(("repaired", "kind"), [(2, Run), (3, ByHand)])
 def test_third_return_of_a_fault_goes_to_a_person(repaired, kind):
     attempts = tuple(Attempt("power on", at, True, Cause.POWER, over=at) for at in range(1, repaired + 1))
-    assert isinstance(site(node("n1", "power-lost", power=Power.OFF, attempts=attempts)).next_step("n1"), kind)
+    assert isinstance(site(node("n1", "power-lost", power=OFF, attempts=attempts)).next_step("n1"), kind)
 
 
 def test_time_from_before_the_clock_was_set_back_delays_no_step():
@@ -124,7 +115,7 @@ def test_service_that_has_just_failed_waits_until_its_storage_was_read():
 @pytest.mark.parametrize(
     ("state", "then"),
     [
-        (node("n1", "power-lost", power=Power.OFF, signs=LifeSigns(last_screen=LastScreen.SHUTDOWN)), "power on n1"),
+        (node("n1", "power-lost", power=OFF, signs=LifeSigns(last_screen=LastScreen.SHUTDOWN)), "power on n1"),
         (node("n1", "generation-drift"), "rollback n1"),
         (node("n1", "storage-not-mounted", "service-silent"), "recover n1"),
         (node("n1", "generation-drift", "service-silent"), "recover n1"),
@@ -145,7 +136,7 @@ def test_held_operation_is_released_by_a_person():
 
 
 def test_node_that_was_switched_off_on_purpose_has_no_step():
-    off = [node(name, "quorum-lost", power=Power.OFF, expected=Expected.OFF) for name in ("n1", "n2", "n3")]
+    off = [node(name, "quorum-lost", power=OFF, expected=Expected.OFF) for name in ("n1", "n2", "n3")]
     assert site(*off, failed=[failure("update")]).steps() == []
     step = site(*off[:2], node("n3", "quorum-lost", "service-unhealthy")).next_step("n3")
     assert (type(step), step.then.line) == (ByHand, "power on 'n[1-2]'")
@@ -155,7 +146,7 @@ def test_retry_names_all_its_nodes_and_is_left_to_a_person_if_one_was_switched_o
     failed = [failure("update", retried=("n1", "n2"))]
     step = step_json(site(node("n1"), node("n2"), failed=failed).next_step("n1"))
     assert (step["command"], step["nodes"]) == ("plasmatui ops retry 7", ["n1", "n2"])
-    for other in (node("n2", power=Power.OFF, expected=Expected.OFF), node("n2", lock=NodeLock("anna", 1, "", 0.0))):
+    for other in (node("n2", power=OFF, expected=Expected.OFF), node("n2", lock=NodeLock("anna", 1, "", 0.0))):
         assert isinstance(site(node("n1"), other, failed=failed).next_step("n1"), ByHand)
 
 
@@ -188,7 +179,7 @@ def test_boot_that_stops_soon_after_power_on_needs_no_further_reading():
 
 def test_lost_majority_is_brought_back_by_the_voter_that_is_only_off():
     dead = node("n1", "quorum-lost", "node-down", bmc=BmcState(finding="bmc-unreachable"))
-    off = node("n2", "quorum-lost", "power-lost", power=Power.OFF)
+    off = node("n2", "quorum-lost", "power-lost", power=OFF)
     situation = site(dead, off, node("n3", "quorum-lost", "service-unhealthy"))
     assert situation.next_step("n3").line == "power on n2"
     assert situation.steps()[0].line == "power on n2"
@@ -232,7 +223,7 @@ def test_restart_after_work_by_hand_has_the_override_that_it_needs():
 
 def test_voter_needs_no_override_if_another_one_is_only_off():
     hung = node("n1", "quorum-lost", "node-down", plan_checks=GUARDED)
-    off = node("n2", "quorum-lost", "power-lost", power=Power.OFF)
+    off = node("n2", "quorum-lost", "power-lost", power=OFF)
     assert [step.line for step in site(hung, off, node("n3", "quorum-lost")).steps()] == ["power on n2"]
 
 
@@ -322,7 +313,7 @@ def test_failed_reboot_is_not_retried_while_another_system_would_boot():
 
 
 def test_locked_node_needs_its_owner_first():
-    step = site(node("n1", "power-lost", power=Power.OFF, lock=NodeLock("anna", 1, "", 0.0))).next_step("n1")
+    step = site(node("n1", "power-lost", power=OFF, lock=NodeLock("anna", 1, "", 0.0))).next_step("n1")
     assert "anna has locked n1" in step.what
     assert step.then.line == "power on n1"
 
@@ -331,3 +322,93 @@ def test_locked_node_needs_its_owner_first():
 def test_command_of_a_steps_recipe_prints_it(recipe, capsys):
     assert run(help_command(recipe.page, recipe.heading).split()[1:]) == 0
     assert recipe.heading in capsys.readouterr().out.splitlines()[0]
+
+
+def gist(step):
+    """Return a step's command, or its kind with the command that follows."""
+    if isinstance(step, ByHand):
+        return f"by hand, {step.then.line}" if step.then else "by hand"
+    return "wait" if isinstance(step, Wait) else step and step.line
+
+
+DRAINED = {"lifecycle": Lifecycle.DRAINED, "expected": Expected.DRAINED}
+TRIED = Attempt("recover", 200.0, False, Cause.SILENT)
+
+
+@pytest.mark.parametrize(
+    ("state", "failed", "expected"),
+    [
+        (node("n1", lifecycle=Lifecycle.MAINTENANCE), failure("drain"), "ops retry 7"),
+        (node("n1", lifecycle=Lifecycle.MAINTENANCE), failure("update"), "by hand, undrain n1"),
+        (node("n1", signs=SILENT, **DRAINED), None, None),
+        (node("n1", signs=SILENT, **DRAINED), failure("undrain"), "recover n1"),
+        (node("n1", signs=replace(SILENT, answers=True), **DRAINED), failure("undrain"), "by hand"),
+        (node("n1", power=OFF, **DRAINED), failure("undrain"), "by hand"),
+        (node("n1", "drain-ended", **DRAINED), None, "by hand, drain n1"),
+        (node("n1", "drain-ended"), None, None),
+        (node("n1", "certificate-ends-soon"), None, "certs rotate n1"),
+        (node("n1", "certificate-ends-soon", operation=8), None, None),
+        (node("n1", "generation-drift"), failure("update"), "ops retry 7"),
+        (node("n1", "node-down", bmc=DEAD_BMC), failure("update"), "by hand, ops retry 7"),
+        (node("n1", "node-down", bmc=DEAD_BMC), failure("install"), "by hand"),
+        (node("n1", "node-down"), failure("reboot", "run-failed", runs_command=True), "recover n1"),
+        (node("n1", flags=("cordoned",)), failure("reboot", "run-failed", runs_command=True), "by hand, ops retry 7"),
+        (node("n1"), failure("power"), "by hand"),
+        (node("n1", holds_system=False), failure("power"), "ops retry 7"),
+        (node("n1", is_staged=True), failure("update"), "by hand"),
+        (node("n1", expected=Expected.RESCUE), failure("update"), "by hand"),
+        (node("n1"), failure("update", retried=("n1", "removed")), "ops retry 7"),
+        (node("n1", "kernel-missing", holds_system=False, stage=STOPPED), None, "boot n1"),
+        (node("n1", "node-down", holds_system=False), None, "by hand"),
+        (node("n1", "node-down", attempts=(replace(TRIED, over=300.0),)), None, "recover n1"),
+        (node("n1", "node-down", attempts=(replace(TRIED, words="power on"),)), None, "recover n1"),
+        (node("n1", "node-down", attempts=(replace(TRIED, end=NOW),)), None, "by hand, recover n1"),
+        (node("n1", "node-down", attempts=(replace(TRIED, end=NOW, succeeded=True),)), None, "wait"),
+        (node("n1", "service-silent", stage=replace(BOOTED, since=NOW)), None, "wait"),
+        (node("n1", "storage-missing", stage=replace(BOOTED, since=NOW)), None, "by hand"),
+        (node("n1", "node-down", bmc=DEAD_BMC, stage=replace(BOOTED, since=NOW)), None, "by hand"),
+    ],
+)
+def test_step_for_one_node(state, failed, expected):
+    assert gist(site(state, failed=[failed] if failed else []).next_step("n1")) == expected
+
+
+@pytest.mark.parametrize(
+    ("row", "expected"), [(OperationState.RUNNING, "wait"), (OperationState.WAITING, "recover n1")]
+)
+def test_node_is_repaired_while_it_waits_for_its_turn_and_not_while_an_operation_has_it(row, expected):
+    record = OperationRecord(
+        7, UpdateOrder(), "ada", "", 100.0, OperationState.RUNNING, (NodeRecord("n1", row),), Pace()
+    )
+    situation = Situation({"n1": node("n1", "node-down", operation=7)}, (), {7: record}, (), NOW)
+    assert (gist(situation.next_step("n1")), gist(situation.step_after(7))) == (expected, "wait")
+
+
+def test_step_after_an_operation_is_not_that_of_another():
+    other = replace(failure("update"), number=8, nodes=(NodeRecord("n2", OperationState.FAILED, error="timeout"),))
+    situation = site(node("n1"), node("n2"), failed=(failure("update"), other))
+    assert [gist(situation.step_after(number)) for number in (7, 8, 9)] == ["ops retry 7", "ops retry 8", None]
+
+
+@pytest.mark.parametrize("obstacle", [{"lock": NodeLock("anna", 1, "", 0.0)}, {"plan_checks": ()}])
+def test_other_voter_is_no_way_around_the_guard_if_its_command_is_not_accepted(obstacle):
+    hung = node("n1", "quorum-lost", "node-down", plan_checks=GUARDED)
+    off = node("n2", "quorum-lost", "power-lost", power=OFF, **obstacle)
+    assert gist(site(hung, off).next_step("n1")) == "by hand, recover n1 --override-quorum lab"
+
+
+def test_part_and_warning_keep_their_own_steps_beside_an_outage():
+    situation = site(node("n1", "node-down", "mirror-degraded", "generation-drift", "service-silent"))
+    ids = ("service-silent", "mirror-degraded", "generation-drift", "disk-full")
+    assert [gist(situation.next_step("n1", id_)) for id_ in ids] == [
+        "recover n1",
+        "by hand",
+        "by hand, rollback n1",
+        None,
+    ]
+
+
+@pytest.mark.parametrize(("name", "expected"), [("n1", "wait"), ("n4", "recover n4")])
+def test_only_a_member_gets_time_after_an_election(name, expected):
+    situation = Situation({name: node(name, "service-unhealthy")}, (group("n2", "n3", since=NOW),), {}, (), NOW)
+    assert gist(situation.next_step(name)) == expected

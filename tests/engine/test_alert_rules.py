@@ -1,0 +1,148 @@
+"""When a fault raises an alert, and what is said of its end."""
+
+import asyncio
+from unittest.mock import Mock
+
+import pytest
+import pytest_asyncio
+from msgspec.structs import replace
+
+from plasmatui.engine.health.machines import Machines
+from plasmatui.engine.process.news import NewsDesk
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.health import NodeServices, ServiceState
+from plasmatui.model.node import BmcState
+from plasmatui.model.operation import NodeRecord, RebootOrder
+from plasmatui.model.orders.bmc import RestartBmcOrder
+from plasmatui.model.parts import Part, PartKind
+from plasmatui.model.step import Effect
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Stage
+from plasmatui.report.message import Ending
+from tests.support.states import DEAD_BMC, OFF, STOPPED, States, finding, group
+
+ON_NETWORK = replace(STOPPED, stage=Stage.DHCP_LOADER)
+
+
+def mirror(level=1):
+    return finding("mirror-degraded", Part("md0", PartKind.ARRAY, level))
+
+
+class Site(States):
+    def __init__(self):
+        super().__init__()
+        self.desk = NewsDesk(self.store, self.memory, Machines(self.store, Mock(profiles={}), self.memory))
+        self.store.on_row.clear()
+
+    async def alerts(self, seconds=60, **fields):
+        """Return the ids of the new faults and the endings that are sent within that time."""
+        self.set(**fields)
+        sent = set()
+        for _ in range(20):
+            if news := self.desk.take(1000.0):
+                sent |= {subject.id for subject in news.faults} | set(news.endings.values())
+            await asyncio.sleep(seconds / 20)
+        return sent
+
+
+@pytest_asyncio.fixture
+async def site():
+    return Site()
+
+
+@pytest.mark.parametrize(
+    ("findings", "fields", "at_once", "later"),
+    [
+        (["generation-drift", "restarted"], {}, "restarted", ""),
+        (["service-silent"], {}, "", "service-silent"),
+        (["service-unhealthy"], {}, "service-unhealthy", ""),
+        (["service-unhealthy"], {"bmc": DEAD_BMC}, "", "service-unhealthy"),
+        (["node-down", "login-lost", "service-silent"], {}, "node-down", ""),
+        (["emergency-shell", "node-down", mirror()], {"stage": STOPPED}, "emergency-shell mirror-degraded", ""),
+        (["emergency-shell", "node-down"], {"stage": STOPPED, "bmc": DEAD_BMC}, "emergency-shell node-down", ""),
+        (["no-dhcp-answer", "node-down"], {"stage": ON_NETWORK}, "node-down", "no-dhcp-answer"),
+        (["node-down"], {"bmc": BmcState(BmcStatus.CONNECTING)}, "", ""),
+        (["node-down"], {"bmc": replace(DEAD_BMC, status=BmcStatus.CONNECTING)}, "node-down", ""),
+    ],
+)
+async def test_cause_raises_one_alert_and_what_may_pass_is_waited_for(site, findings, fields, at_once, later):
+    assert await site.alerts(findings=findings, **fields) == set(at_once.split())
+    assert await site.alerts(600) == set(later.split())
+
+
+@pytest.mark.parametrize(("healthy", "at_once"), [(("n2",), set()), (("n2", "n3"), {"service-unhealthy"})])
+async def test_voter_gets_the_time_for_an_election_only_if_another_is_gone(site, healthy, at_once):
+    site.store.groups = (group(*healthy),)
+    assert await site.alerts(findings=["service-unhealthy"]) == at_once
+
+
+@pytest.mark.parametrize(
+    ("order", "state", "effect", "expected"),
+    [
+        (RebootOrder(), "running", Effect.STOPS_MACHINE, set()),
+        (RebootOrder(), "held", Effect.STOPS_MACHINE, {"bmc-auth", "mirror-degraded"}),
+        (RestartBmcOrder(), "running", Effect.HARMLESS, {"login-lost", "mirror-degraded"}),
+    ],
+)
+async def test_operation_hides_only_what_it_may_have_caused(site, order, state, effect, expected):
+    site.row(order, state, effect)
+    assert await site.alerts(findings=["bmc-auth", "login-lost", mirror()]) - {"held"} == expected
+
+
+@pytest.mark.parametrize(
+    ("fault", "then", "ending"),
+    [
+        ("node-down", {}, Ending.RESOLVED),
+        ("node-down", {"bmc": DEAD_BMC}, Ending.RESOLVED),
+        ("node-down", {"stage": STOPPED}, None),
+        ("node-down", {"lifecycle": Lifecycle.DRAINED}, Ending.OUT_OF_SERVICE),
+        ("emergency-shell", {"lifecycle": Lifecycle.DRAINED}, Ending.RESOLVED),
+        ("emergency-shell", {"lifecycle": Lifecycle.DRAINED, "power": OFF}, Ending.OUT_OF_SERVICE),
+        ("kernel-missing", {"lifecycle": Lifecycle.ENROLLED, "holds_system": False, "power": OFF}, Ending.RESOLVED),
+        (mirror(), {"power": OFF}, Ending.RESOLVED),
+        ("bmc-auth", {"power": OFF}, Ending.RESOLVED),
+        ("bmc-auth", {"bmc": DEAD_BMC}, None),
+        ("bmc-auth", {"bmc": BmcState(BmcStatus.NONE)}, Ending.PART_REMOVED),
+        ("quorum-lost", {}, None),
+        ("service-silent", {}, Ending.PART_REMOVED),
+        ("restarted", {}, Ending.OVER),
+    ],
+)
+async def test_fault_is_resolved_only_if_its_subject_is_seen_to_be_well(site, fault, then, ending):
+    site.store.groups = (group("n1", "n2", "n3", readable=False),)
+    assert await site.alerts(200, findings=[fault])
+    assert await site.alerts(findings=[], **then) == {ending} - {None}
+
+
+async def test_service_and_majority_are_resolved_by_their_own_answers(site):
+    await site.alerts(200, findings=[finding("service-silent", Part("iam", PartKind.SERVICE))])
+    for status, expected in ((Health.UNKNOWN, set()), (Health.OK, {Ending.RESOLVED})):
+        site.store.services["n1"] = NodeServices("n1", (ServiceState("iam", status), ServiceState("other")))
+        assert await site.alerts(findings=[]) == expected
+    await site.alerts(findings=["quorum-lost"])
+    assert await site.alerts(findings=[]) == {Ending.RESOLVED}
+
+
+async def test_new_engine_and_a_relapse_each_delay_the_end(site):
+    await site.alerts(40, findings=[mirror()])
+    assert [await site.alerts(findings=[]), await site.alerts()] == [set(), {Ending.RESOLVED}]
+    assert await site.alerts(findings=[mirror()]) == {"mirror-degraded"}
+    assert [await site.alerts(3000, findings=[]), await site.alerts(1000)] == [set(), {Ending.RESOLVED}]
+
+
+async def test_fault_that_gets_worse_is_sent_again_unless_it_flaps(site):
+    levels = ((1, 60, True), (2, 60, True), (1, 60, False), (2, 60, False), (1, 4000, False), (2, 60, True))
+    for level, seconds, is_sent in levels:
+        assert bool(await site.alerts(seconds, findings=[mirror(level)])) is is_sent
+
+
+async def test_end_of_an_outage_waits_briefly_for_its_other_nodes(site):
+    site.set("n2", findings=["node-down"])
+    await site.alerts(200, findings=["node-down"])
+    assert [await site.alerts(100, findings=[]), await site.alerts(100)] == [set(), {Ending.RESOLVED}]
+
+
+@pytest.mark.parametrize(("end", "expected"), [(999.0, set()), (1001.0, {"failed"})])
+async def test_operation_that_failed_before_there_was_a_hook_raises_no_alert(site, end, expected):
+    rows = (NodeRecord("n1", OperationState.FAILED, error="timeout"),)
+    site.store.failed = (FailedOperation(7, "update", "update", end, rows),)
+    assert await site.alerts() == expected

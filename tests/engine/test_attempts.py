@@ -1,0 +1,106 @@
+"""An attempt belongs to its cause, and counts until that is gone."""
+
+import asyncio
+
+import pytest
+import pytest_asyncio
+
+from plasmatui.engine.health.attempts import DAY, Attempts
+from plasmatui.model.diagnosis import Cause
+from plasmatui.model.operation import BootOrder, RecoverOrder
+from plasmatui.model.step import Phase, PhaseRecord, PhaseState
+from plasmatui.model.words import Lifecycle
+from tests.support.states import DEAD_BMC, IN_INSTALLER, OFF, States
+
+RECOVER = RecoverOrder()
+
+
+class Site(States):
+    def __init__(self):
+        super().__init__()
+        self.attempts = Attempts(self.store, self.memory)
+        self.set(findings=["node-down"])
+
+    def attempt(self, state="failed", order=RECOVER, number=1, **fields):
+        self.row(order, "running", number=number)
+        self.row(order, state, number=number, **fields)
+        return self["n1"].attempts
+
+    def open_attempts(self, **fields):
+        self.attempts.observe(self.set(**fields))
+        return [not each.over for each in self["n1"].attempts]
+
+
+@pytest_asyncio.fixture
+async def site():
+    return Site()
+
+
+async def test_attempt_has_the_cause_of_its_beginning_and_outlasts_the_engine(site):
+    site.row(RECOVER, "running")
+    site.set(power=OFF)
+    site.attempt(message="it stays off")
+    site.row(RECOVER, "failed")
+    site.set(attempts=())
+    Attempts(site.store, site.memory).recall()
+    assert [(each.cause, each.message) for each in site["n1"].attempts] == [(Cause.SILENT, "it stays off")]
+
+
+@pytest.mark.parametrize(("state", "error"), [("cancelled", ""), ("failed", "refused"), ("failed", "locked")])
+async def test_operation_that_did_not_run_is_no_attempt(site, state, error):
+    assert site.attempt(state, error=error) == ()
+
+
+@pytest.mark.parametrize(
+    ("order", "phase", "state", "could_run"),
+    [
+        (RECOVER, Phase.BOOT, PhaseState.FAILED, False),
+        (RECOVER, Phase.BOOT, PhaseState.DONE, True),
+        (RECOVER, Phase.REBOOT, PhaseState.FAILED, True),
+        (BootOrder(), Phase.BOOT, PhaseState.FAILED, True),
+    ],
+)
+async def test_recover_without_its_installer_could_not_run(site, order, phase, state, could_run):
+    assert site.attempt(order=order, phases=(PhaseRecord(phase, state),))[0].could_run is could_run
+
+
+@pytest.mark.parametrize(
+    ("then", "is_open"),
+    [
+        ({}, [True]),
+        ({"power": OFF}, [True]),
+        ({"findings": [], "operation": 2}, [True]),
+        ({"findings": ["unit-failed"]}, [False]),
+        ({"findings": []}, [False]),
+        ({"bmc": DEAD_BMC}, []),
+    ],
+)
+async def test_attempt_is_over_when_its_cause_is_gone_and_not_when_that_is_hidden(site, then, is_open):
+    site.attempt()
+    assert site.open_attempts(**then) == is_open
+
+
+async def test_each_return_of_a_cause_is_remembered_for_a_day(site):
+    site.attempt()
+    site.attempt(order=BootOrder(), number=2)
+    assert [each.operation for each in site.attempt(number=3)] == [2, 3]
+    site.open_attempts(findings=[])
+    site.set(findings=["node-down"])
+    site.attempt(number=4)
+    assert site.open_attempts() == [False, False, True]
+    await asyncio.sleep(DAY + 1)
+    assert site.open_attempts() == [True]
+
+
+@pytest.mark.parametrize(("id_", "is_open"), [("node-down", [True]), ("service-silent", [True]), ("unit-failed", [])])
+async def test_attempt_without_a_cause_counts_while_the_node_does_no_work(site, id_, is_open):
+    site.set(findings=[])
+    site.attempt()
+    assert site.open_attempts(findings=[id_]) == is_open
+
+
+async def test_boot_of_a_blank_machine_counts_until_its_installer_runs(site):
+    site.set(findings=[], lifecycle=Lifecycle.ENROLLED, holds_system=False)
+    site.attempt(order=BootOrder())
+    assert site.open_attempts() == [True]
+    assert site.open_attempts(stage=IN_INSTALLER) == []

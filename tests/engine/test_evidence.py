@@ -1,0 +1,106 @@
+"""From what monitoring knows of a node to its cause, and whether it is seen to be down."""
+
+import time
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+from msgspec.structs import replace
+
+from plasmatui.engine.health.facts import is_missed_on_purpose
+from plasmatui.model.diagnosis import Cause, diagnose
+from plasmatui.model.evidence import evidence_of, may_vote
+from plasmatui.model.expected import Expected
+from plasmatui.model.facts import NodeFacts, WorkloadFacts
+from plasmatui.model.health import LOGIN_REFUSED, LOGIN_SILENT
+from plasmatui.model.node import BmcState, PowerState, StageState
+from plasmatui.model.parts import Part, PartKind
+from plasmatui.model.words import BmcStatus, Lifecycle, Severity, Stage
+from plasmatui.operations.runner.down import is_seen_down
+from tests.support.states import BOOTED, DEAD_BMC, IN_INSTALLER, OFF, STOPPED, finding, group, node
+
+NOW = 10_000.0
+BOOTING = StageState(Stage.FIRMWARE, NOW, begin=NOW)
+ON_NETWORK = StageState(Stage.DHCP_LOADER, NOW, outcome="stopped")
+PANIC = finding("kernel-panic", since=NOW)
+
+
+def workload(kind, *, ready):
+    return NodeFacts(workloads=(WorkloadFacts("work", NOW, kind, ready),))
+
+
+def unhealthy(name):
+    return finding("service-unhealthy", Part(name, PartKind.SERVICE))
+
+
+@pytest.mark.parametrize(
+    ("findings", "fields", "cause"),
+    [
+        (["power-lost"], {"power": PowerState()}, Cause.POWER),
+        (["power-lost"], {}, None),
+        ([], {"power": PowerState()}, None),
+        (["node-down"], {"bmc": BmcState(BmcStatus.NONE)}, Cause.OUT_OF_REACH),
+        (["node-down"], {"stage": BOOTING}, Cause.BOOTING),
+        (["node-down"], {"stage": BOOTING, "bmc": DEAD_BMC}, Cause.OUT_OF_REACH),
+        (["node-down"], {"stage": replace(BOOTING, stage=Stage.INSTALLER_UP)}, Cause.BOOTING),
+        (["node-down"], {"stage": replace(ON_NETWORK, outcome="healthy")}, Cause.SILENT),
+        ([], {"stage": ON_NETWORK}, Cause.BOOTING),
+        ([], {"stage": replace(ON_NETWORK, since=NOW - 400)}, Cause.BOOT),
+        ([], {"stage": replace(ON_NETWORK, stage=Stage.DISK_BOOT)}, Cause.BOOT),
+        ([], {"stage": replace(ON_NETWORK, stage=Stage.DISK_BOOT, has_passed_error=True)}, Cause.BOOTING),
+        ([PANIC], {"stage": STOPPED}, Cause.BOOTING),
+        ([PANIC], {"stage": STOPPED, "holds_system": False}, Cause.BOOT),
+        ([finding("login-lost", Part("", PartKind.LOGIN, LOGIN_REFUSED))], {}, Cause.LOGIN),
+        ([finding("login-lost", Part("", PartKind.LOGIN, LOGIN_SILENT))], {}, Cause.SILENT),
+        (["node-down"], {"facts": workload("ceph", ready=True)}, Cause.LOGIN),
+        (["node-down"], {"facts": workload("ceph", ready=False)}, Cause.SILENT),
+        (["node-down"], {"facts": workload("plasmavmc", ready=True)}, Cause.SILENT),
+        ([unhealthy("work")], {"facts": workload("ceph", ready=False)}, Cause.WORKLOAD),
+        ([unhealthy("work")], {"facts": workload("plasmavmc", ready=False)}, Cause.SERVICE),
+        ([replace(unhealthy("iam"), severity=Severity.WARNING)], {}, None),
+        (["disk-full", "service-silent"], {}, Cause.FULL_DISK),
+        (["service-silent"], {"lifecycle": Lifecycle.MAINTENANCE}, Cause.UNFINISHED_DRAIN),
+    ],
+)
+def test_cause(findings, fields, cause):
+    assert diagnose(evidence_of(node("n1", *findings, **fields), (), NOW)) is cause
+
+
+@pytest.mark.parametrize(
+    ("raft", "votes"), [(group("n1", "n2"), True), (group("n2", "n3"), False), (group("n1", leader=""), False)]
+)
+def test_only_its_own_vote_under_a_leader_shows_that_a_silent_node_lives(raft, votes):
+    state = node("n1", "node-down")
+    assert (evidence_of(state, (raft,), NOW).lives, may_vote(state, (raft,))) == (votes, votes)
+
+
+def test_rented_server_goes_to_its_hoster_only_without_a_login_and_a_bmc():
+    states = (node("n1", "node-down", bmc=DEAD_BMC), node("n1", "node-down"), node("n1", bmc=DEAD_BMC))
+    causes = [diagnose(evidence_of(state, (), NOW, is_rented=True)) for state in states]
+    assert causes == [Cause.DOWN_AT_HOSTER, Cause.SILENT, None]
+
+
+@pytest.mark.parametrize(
+    ("ago", "findings", "is_excused"), [(60, [], True), (200, [], False), (60, ["service-unhealthy"], False)]
+)
+def test_cluster_gets_time_to_see_a_node_that_has_just_booted(ago, findings, is_excused):
+    state = node("n1", *findings, stage=replace(BOOTED, since=NOW - ago), facts=workload("ceph", ready=False))
+    assert is_missed_on_purpose(state, Expected.SERVING, NOW) is is_excused
+
+
+@pytest.mark.parametrize(
+    ("fields", "outcome", "ago", "has_crashed_before", "is_down"),
+    [
+        ({"power": OFF}, "healthy", 0, False, True),
+        ({"stage": IN_INSTALLER}, "installer-up", 0, False, True),
+        ({}, "stopped", 0, False, True),
+        ({}, "running", 60, True, True),
+        ({}, "running", 60, False, False),
+        ({}, "running", 2000, True, False),
+        ({}, "healthy", 60, True, False),
+    ],
+)
+async def test_silence_does_not_show_that_a_node_is_down(fields, outcome, ago, has_crashed_before, is_down):
+    boot = SimpleNamespace(outcome=outcome, dead_end=outcome == "stopped", begin=time.time() - ago)
+    boots = Mock(current=lambda _: boot, timelines=AsyncMock(return_value=(boot, Mock(halted=has_crashed_before))))
+    assert await is_seen_down("n1", Mock(state=lambda _: node("n1", "node-down", **fields), boots=boots)) is is_down

@@ -1,0 +1,166 @@
+"""What is expected of a node, from its lifecycle, its operation, and what people have asked for."""
+
+import asyncio
+
+import pytest
+import pytest_asyncio
+
+from plasmatui.engine.health.expected import LOGGED_IN, Expectations
+from plasmatui.model.expected import Expected
+from plasmatui.model.health import ANSWERED
+from plasmatui.model.operation import BootOrder, DrainOrder, PowerOrder, RebootOrder, UpdateOrder
+from plasmatui.model.orders.bmc import RestartBmcOrder
+from plasmatui.model.step import Effect, Phase, PhaseRecord, PhaseState
+from plasmatui.model.words import Lifecycle, PowerAction, StepResult
+from tests.support.states import BOOTED, IN_INSTALLER, OFF, ON, States, login
+
+POWER_OFF = PowerOrder(PowerAction.OFF)
+
+
+class Site(States):
+    def __init__(self):
+        super().__init__()
+        self.expectations = Expectations(self.store, self.memory)
+
+    def observe(self, **fields):
+        self.expectations.observe(self.set(**fields))
+        return self["n1"]
+
+
+@pytest_asyncio.fixture
+async def site():
+    return Site()
+
+
+@pytest.mark.parametrize(
+    ("fields", "remembered", "expected"),
+    [
+        ({"lifecycle": Lifecycle.ACTIVE}, "", Expected.SERVING),
+        ({"lifecycle": Lifecycle.DRAINED}, "", Expected.DRAINED),
+        ({"lifecycle": Lifecycle.UPDATING}, "", Expected.DISRUPTED),
+        ({"lifecycle": Lifecycle.RETIRED}, LOGGED_IN, Expected.UNUSED),
+        ({}, "", Expected.UNUSED),
+        ({}, LOGGED_IN, Expected.SERVING),
+        ({"stage": IN_INSTALLER}, LOGGED_IN, Expected.UNUSED),
+        ({"stage": IN_INSTALLER}, ANSWERED, Expected.SERVING),
+        ({"stage": IN_INSTALLER, "holds_system": True}, LOGGED_IN, Expected.RESCUE),
+    ],
+)
+async def test_node_without_an_operation(site, fields, remembered, expected):
+    site.memory.put(remembered + "n1", b"1")
+    assert site.observe(**{"lifecycle": Lifecycle.ENROLLED, "holds_system": False, **fields}).expected is expected
+
+
+@pytest.mark.parametrize(
+    ("state", "effect", "more", "expected"),
+    [
+        ("running", Effect.QUEUES, {}, Expected.SERVING),
+        ("running", Effect.STARTS_SERVICE, {}, Expected.RUNNING),
+        ("running", Effect.STOPS_MACHINE, {}, Expected.DISRUPTED),
+        ("running", Effect.STOPS_MACHINE, {"result": StepResult.SKIPPED}, Expected.SERVING),
+        ("held", Effect.STOPS_MACHINE, {}, Expected.HELD),
+        ("waiting", Effect.STOPS_MACHINE, {}, Expected.DISRUPTED),
+        ("waiting", Effect.STOPS_MACHINE, {"held": "the engine was away"}, Expected.HELD),
+    ],
+)
+async def test_operation_excuses_only_what_it_has_begun(site, state, effect, more, expected):
+    site.set(lifecycle=Lifecycle.UPDATING)
+    site.row(RebootOrder(), state, effect, **more)
+    assert site["n1"].expected is expected
+
+
+@pytest.mark.parametrize(
+    ("order", "state", "more", "is_meant"),
+    [
+        (POWER_OFF, "done", {}, True),
+        (POWER_OFF, "done", {"steps": ()}, True),
+        (POWER_OFF, "failed", {"result": StepResult.UNCERTAIN}, True),
+        (POWER_OFF, "failed", {"result": StepResult.FAILED}, False),
+        (POWER_OFF, "failed", {"effect": Effect.LOOKS}, False),
+        (POWER_OFF, "waiting", {"steps": ()}, False),
+        (PowerOrder(PowerAction.CYCLE), "done", {}, False),
+    ],
+)
+async def test_node_is_off_on_purpose_only_if_that_was_sent(site, order, state, more, is_meant):
+    site.row(order, state, **more)
+    assert (site.observe(power=OFF).expected is Expected.OFF) is is_meant
+
+
+async def test_power_off_is_forgotten_when_the_node_is_on_again_or_an_operation_starts_it(site):
+    site.row(POWER_OFF, "done")
+    site.observe(power=ON)
+    assert site.observe(power=OFF).expected is Expected.SERVING
+    site.row(POWER_OFF, "done")
+    site.row(DrainOrder(), "done", Effect.LOOKS)
+    assert site["n1"].expected is Expected.OFF
+    site.row(RebootOrder(), "failed")
+    assert site["n1"].expected is Expected.SERVING
+
+
+@pytest.mark.parametrize(
+    ("order", "state", "expected"),
+    [
+        (BootOrder(), "done", Expected.RESCUE),
+        (BootOrder(), "failed", Expected.SERVING),
+        (BootOrder(disk=True), "done", Expected.SERVING),
+        (RebootOrder(), "done", Expected.SERVING),
+    ],
+)
+async def test_rescue_begins_with_a_persons_boot_and_ends_with_the_next_system(site, order, state, expected):
+    site.row(order, state)
+    assert site.observe(stage=IN_INSTALLER).expected is expected
+    site.observe(stage=BOOTED)
+    assert site.observe(stage=IN_INSTALLER).expected is Expected.SERVING
+
+
+async def test_system_is_staged_until_the_next_boot_or_switch(site):
+    assert not site.observe(facts=login()).is_staged
+    site.row(UpdateOrder(next_boot=True), "failed", Effect.HARMLESS)
+    assert not site["n1"].is_staged
+    site.row(UpdateOrder(next_boot=True), "done", Effect.HARMLESS)
+    site.row(UpdateOrder(), "failed", Effect.LOOKS)
+    assert site["n1"].is_staged
+    assert not site.observe(facts=login("second")).is_staged
+    site.row(UpdateOrder(next_boot=True), "done", Effect.HARMLESS)
+    site.row(UpdateOrder(), "done")
+    assert not site["n1"].is_staged
+
+
+@pytest.mark.parametrize(
+    ("order", "effect", "is_disrupted"),
+    [
+        (RestartBmcOrder(), Effect.HARMLESS, True),
+        (RestartBmcOrder(), Effect.LOOKS, False),
+        (POWER_OFF, Effect.HARMLESS, False),
+    ],
+)
+async def test_bmc_is_excused_only_during_its_own_restart(site, order, effect, is_disrupted):
+    site.row(order, "running", effect)
+    assert site.expectations.is_bmc_disrupted(site["n1"]) is is_disrupted
+
+
+@pytest.mark.parametrize("ending", [{"error": "run-failed"}, {"phases": (PhaseRecord(Phase.RUN, PhaseState.DONE),)}])
+async def test_firmware_may_be_written_until_a_later_login_finds_the_node_well_and_in_service(site, ending):
+    site.row(RebootOrder(run="flash"), "failed", **ending)
+    site.expectations.command_ended("n1")
+    assert site.observe().may_write_firmware
+    assert site.observe(facts=login(), lifecycle=Lifecycle.DRAINED).may_write_firmware
+    assert site.observe(lifecycle=Lifecycle.ACTIVE, findings=["service-silent"]).may_write_firmware
+    assert not site.observe(findings=["unit-failed"]).may_write_firmware
+
+
+async def test_command_that_was_left_running_must_be_seen_to_end(site):
+    phases = (PhaseRecord(Phase.DRAIN, PhaseState.DONE), PhaseRecord(Phase.RUN, PhaseState.FAILED))
+    site.row(RebootOrder(run="flash"), "failed", error="run-unfinished", phases=phases)
+    await asyncio.sleep(1)
+    assert site.observe(facts=login()).may_write_firmware
+    site.expectations.command_ended("n1")
+    assert not site.observe().may_write_firmware
+
+
+@pytest.mark.parametrize(
+    ("order", "effect"), [(RebootOrder(), Effect.STOPS_MACHINE), (RebootOrder(run="x"), Effect.LOOKS)]
+)
+async def test_reboot_that_has_run_no_command_writes_no_firmware(site, order, effect):
+    site.row(order, "failed", effect)
+    assert not site["n1"].may_write_firmware

@@ -1,0 +1,161 @@
+"""The signs of life of nodes that accept no login, and which of them fell silent together."""
+
+import asyncio
+import time
+
+import pytest
+import pytest_asyncio
+
+from plasmatui.engine.health.life_signs import CONSOLE_PAUSE, CONVERGENCE, OUTDATED, READING, LifeSignWatch
+from plasmatui.model.boot import Evidence, Signal, SignalKind
+from plasmatui.model.expected import Expected
+from plasmatui.model.life_signs import LastScreen, LifeSigns
+from plasmatui.model.operation import RebootOrder
+from plasmatui.model.words import Lifecycle
+from tests.support.states import BOOTED, IN_INSTALLER, OFF, ON, STOPPED, States, booting, login
+
+
+class Site(States):
+    def __init__(self):
+        super().__init__()
+        self.watch = LifeSignWatch(self.store, self.memory, lambda _: False)
+        self.asked = []
+        self.watch.read_soon = self.asked.append
+        for name in self.store.nodes:
+            self.signs(name)
+            self.signs(name, facts=login())
+
+    def signs(self, name="n1", **fields):
+        self.set(name, **fields)
+        self.watch.observe(name)
+        return self[name].signs
+
+    def prints(self):
+        now = time.monotonic()
+        self.watch.last_output = lambda _: now
+
+    def shows(self, kind, line=1, code=""):
+        self.watch.on_signal("n1", Signal(kind=kind, evidence=Evidence("console", line), code=code))
+        return self["n1"].signs.last_screen
+
+    async def outage(self, after=2):
+        await asyncio.sleep(after)
+        return [name for name in self.store.nodes if self.signs(name).outage]
+
+
+@pytest_asyncio.fixture
+async def site():
+    return Site()
+
+
+async def test_outage_has_the_nodes_that_fell_silent_together_until_the_network_has_converged(site):
+    site.watch.login_failed("n1")
+    assert (await site.outage(), site.watch.have_others_fallen_silent("n1")) == ([], False)
+    site.watch.login_failed("n2")
+    assert (await site.outage(), site.watch.have_others_fallen_silent("n1")) == (["n1", "n2"], True)
+    assert site.watch.expected_to_answer() == ["n3"]
+    site.watch.login_worked("n2")
+    assert await site.outage() == ["n1"]
+    assert await site.outage(CONVERGENCE) == []
+
+
+async def test_node_that_has_answered_since_another_fell_silent_is_alone(site):
+    site.watch.login_failed("n1")
+    await asyncio.sleep(200)
+    site.signs("n2", facts=login())
+    site.watch.login_failed("n2")
+    assert (await site.outage(), site.watch.have_others_fallen_silent("n2")) == ([], False)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"power": OFF},
+        {"stage": STOPPED},
+        {"stage": IN_INSTALLER},
+        {"stage": booting},
+        {"expected": Expected.DISRUPTED},
+        {"lifecycle": Lifecycle.ENROLLED, "holds_system": False},
+    ],
+)
+async def test_silence_with_a_cause_of_its_own_is_no_part_of_an_outage(site, fields):
+    site.set("n2", **{key: value() if callable(value) else value for key, value in fields.items()})
+    assert site.watch.expected_to_answer() == ["n1", "n3"]
+    for name in ("n1", "n2"):
+        site.watch.login_failed(name)
+    assert await site.outage() == []
+
+
+async def test_login_that_was_denied_or_failed_long_ago_or_before_a_boot_is_no_part_of_an_outage(site):
+    site.watch.login_failed("n2")
+    await asyncio.sleep(OUTDATED + 1)
+    site.watch.login_failed("n3")
+    await asyncio.sleep(1)
+    site.signs("n3", stage=BOOTED)
+    site.watch.login_failed("n1")
+    assert await site.outage() == []
+    site.watch.login_failed("n2", is_denied=True)
+    assert (await site.outage(), site["n2"].signs.answers) == ([], True)
+    site.watch.login_failed("n3")
+    assert await site.outage() == ["n1", "n3"]
+
+
+@pytest.mark.parametrize(
+    "sign", [Site.prints, lambda site: site.set(stage=BOOTED), lambda site: site.row(RebootOrder(), "running")]
+)
+async def test_each_sign_begins_the_quiet_time_anew(site, sign):
+    assert site.watch.quiet_for("n1") == 0
+    site.watch.login_failed("n1")
+    await asyncio.sleep(100)
+    assert round(site.watch.quiet_for("n1")) == 100
+    sign(site)
+    assert round(site.watch.quiet_for("n1")) == 0
+
+
+@pytest.mark.parametrize("is_silent", [False, True])
+async def test_last_words_of_a_stopped_boot_are_no_life_but_later_output_is_for_a_while(site, is_silent):
+    site.signs(stage=STOPPED)
+    if is_silent:
+        site.watch.login_failed("n1")
+    for seconds, moves in ((10, False), (60, True)):
+        await asyncio.sleep(seconds)
+        site.prints()
+        assert site.signs().console_moves is moves
+    await asyncio.sleep(CONSOLE_PAUSE + 1)
+    assert not site.signs().console_moves
+
+
+async def test_only_the_console_shows_a_shutdown_which_lasts_until_the_power_is_back(site):
+    assert site.shows(SignalKind.POWER_OFF, line=0) is None
+    assert site.shows(SignalKind.POWER_OFF) is LastScreen.SHUTDOWN
+    screens = [site.signs(power=power).last_screen for power in (ON, OFF, OFF, ON)]
+    assert screens == [LastScreen.SHUTDOWN] * 3 + [None]
+
+
+async def test_firmware_setup_outlasts_the_engine_and_ends_with_a_boot(site):
+    assert site.shows(SignalKind.CONSOLE_WAITS, code="passphrase") is None
+    site.shows(SignalKind.CONSOLE_WAITS, code=LastScreen.SETUP)
+    site.watch = LifeSignWatch(site.store, site.memory, lambda _: False)
+    assert site.signs().last_screen is LastScreen.SETUP
+    assert site.shows(SignalKind.KERNEL) is None
+
+
+async def test_service_that_fails_awaits_one_reading_of_its_node(site):
+    await asyncio.sleep(1)
+    assert site.signs(findings=["service-silent"]).awaits_reading
+    assert (site.signs(facts=login()).awaits_reading, site.asked) == (False, ["n1"])
+    site.watch.login_failed("n1")
+    assert site["n1"].signs.is_silent
+    site.watch.login_worked("n1")
+    assert site["n1"].signs.awaits_reading
+    site.signs("n2", findings=["service-silent"])
+    await asyncio.sleep(READING + 1)
+    assert site.signs() == site.signs("n2") == LifeSigns()
+
+
+@pytest.mark.parametrize(("error", "is_silent"), [("ssh-lost", True), ("timeout", False)])
+async def test_operation_that_has_lost_its_login_shows_a_silence_until_the_next_one(site, error, is_silent):
+    site.row(RebootOrder(), "failed", error=error)
+    assert site["n1"].signs.is_silent is is_silent
+    await asyncio.sleep(1)
+    assert site.signs(facts=login()) == LifeSigns()
