@@ -23,7 +23,7 @@ FIRST, _, LAST = os.environ.get("PLASMATUI_DAYS", "").partition("-")
 SEEDS = (
     range(int(FIRST), int(LAST or FIRST) + 1)
     if FIRST
-    else (9, 13, *(pytest.param(seed, marks=pytest.mark.many) for seed in (2, 8, 18, 1174)))
+    else (13, 5004, *(pytest.param(seed, marks=pytest.mark.many) for seed in (2, 8, 9, 18, 1174, 5021, 5086)))
 )
 
 
@@ -223,6 +223,7 @@ def test_power_that_keeps_failing_beside_a_failed_unit_is_switched_on_three_time
         assert len(day.judge.acts.proposed) == 3
 
 
+@pytest.mark.many
 def test_lost_majority_has_one_step_and_the_last_voter_is_left_alone():
     with new_day(1, Shape(has_voters=True)) as day:
         day.story.mishap(day.story.is_unplugged, "node01")
@@ -377,6 +378,7 @@ def test_recover_waits_for_a_silent_self_test():
         assert restarts_of(day) == 1
 
 
+@pytest.mark.many
 def test_second_voter_is_not_rebooted_while_one_is_off_on_purpose():
     with new_day(1, Shape(has_voters=True)) as day:
         day.story.is_on_duty = True
@@ -387,6 +389,7 @@ def test_second_voter_is_not_rebooted_while_one_is_off_on_purpose():
         assert day.site.machines["node02"].counters.boots == 0
 
 
+@pytest.mark.many
 def test_power_on_that_has_no_effect_is_proposed_once():
     with new_day(1, Shape()) as day:
         day.story.is_on_duty = True
