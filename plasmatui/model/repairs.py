@@ -79,14 +79,6 @@ class Treatment:
     doubts: Mapping[str, str] = field(default_factory=dict)
 
 
-@dataclass(frozen=True)
-class Remedy:
-    """The command against a warning of a node that does its work. `is_clear`: see `Treatment`."""
-
-    command: Order
-    is_clear: bool = False
-
-
 _ASK: Final = "Ask whether somebody works on it."
 _IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows that it hangs."
 
@@ -214,9 +206,10 @@ TREATMENTS: Final = {
     ),
 }
 
-REMEDIES: Final = {
-    "certificate-ends-soon": Remedy(CertsRotateOrder(), is_clear=True),
-    GENERATION_DRIFT: Remedy(RollbackOrder()),
-    "drain-ended": Remedy(DrainOrder()),
+REMEDIES: Final[Mapping[str, Order]] = {
+    "certificate-ends-soon": CertsRotateOrder(),
+    GENERATION_DRIFT: RollbackOrder(),
+    "drain-ended": DrainOrder(),
 }
-"""By the id of the finding. A person may have meant those that are not clear."""
+"""The commands against warnings, by the id of the finding. Each is left to a person: somebody may have meant that
+state, and a certificate may come from a CA that is not ours."""

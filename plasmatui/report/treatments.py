@@ -100,13 +100,12 @@ def remedy_of(state: NodeState, faults: Sequence[Fault], *, was_rolled_back: boo
     """Return the step for the first of these faults, which have no diagnosis, from its row in `REMEDIES`."""
     finding = faults[0].finding
     by_hand = by_finding(state, faults)
-    remedy = REMEDIES.get(finding.id)
-    if remedy is None:
+    command = REMEDIES.get(finding.id)
+    if command is None:
         return by_hand
-    is_our_unfinished_rollback = was_rolled_back and finding.id == GENERATION_DRIFT
-    if remedy.is_clear or is_our_unfinished_rollback:
-        return once(state, remedy.command, finding.cause, by_hand)
-    return replace(by_hand, then=run(remedy.command, state.name))
+    if was_rolled_back and finding.id == GENERATION_DRIFT:  # our own rollback has not finished
+        return once(state, command, finding.cause, by_hand)
+    return replace(by_hand, then=run(command, state.name))
 
 
 def once(state: NodeState, order: Order, why: str, by_hand: ByHand) -> NextStep:

@@ -54,10 +54,10 @@ async def test_a_small_screen_explains_in_the_lines_that_are_free(cockpit) -> No
 
 async def test_the_key_runs_the_command_that_a_remedy_names(cockpit) -> None:
     async with cockpit() as ui:
-        kind = FINDINGS["certificate-ends-soon"]
+        kind = FINDINGS["node-down"]
         finding = Finding(kind.id, kind.severity, kind.cause, kind.remedy, NOW)
-        ui.world.change("node01", findings=(finding,))
-        await ui.settle(lambda: "F certs rotate" in ui.text())
+        ui.world.change("node01", findings=(finding,), holds_system=True, power=PowerState(Power.ON))
+        await ui.settle(lambda: "F recover" in ui.text())
         assert "plasmatui" not in ui.main.view.detail.pane.text
         await ui.press("F")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))

@@ -346,7 +346,7 @@ TRIED = Attempt("recover", 200.0, False, Cause.SILENT)
         (node("n1", power=OFF, **DRAINED), failure("undrain"), "by hand"),
         (node("n1", "drain-ended", **DRAINED), None, "by hand, drain n1"),
         (node("n1", "drain-ended"), None, None),
-        (node("n1", "certificate-ends-soon"), None, "certs rotate n1"),
+        (node("n1", "certificate-ends-soon"), None, "by hand, certs rotate n1"),
         (node("n1", "certificate-ends-soon", operation=8), None, None),
         (node("n1", "generation-drift"), failure("update"), "ops retry 7"),
         (node("n1", "node-down", bmc=DEAD_BMC), failure("update"), "by hand, ops retry 7"),
