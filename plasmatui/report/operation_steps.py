@@ -84,6 +84,9 @@ def after_failure(
         return ByHand(what, recipe, (state.name,))
     if failure.runs_command:
         return _after_command(state.name, failure)
+    if state.may_write_firmware:
+        what = f"{retry.why} Check that the command of `reboot --run` has ended on {state.name}."
+        return ByHand(what, AFTER_COMMAND, (state.name,), then=retry)
     if failure.is_retry:
         return ByHand(f"Operation {number} has failed again. {what}", recipe, (state.name,), then=retry)
     if fails_again(error_on(state.name, failure)):

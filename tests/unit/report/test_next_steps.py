@@ -353,6 +353,7 @@ TRIED = Attempt("recover", 200.0, False, Cause.SILENT)
         (node("n1", "node-down", bmc=DEAD_BMC), failure("install"), "by hand"),
         (node("n1", "node-down"), failure("reboot", "run-failed", runs_command=True), "recover n1"),
         (node("n1", flags=("cordoned",)), failure("reboot", "run-failed", runs_command=True), "by hand, ops retry 7"),
+        (node("n1", may_write_firmware=True), failure("reboot"), "by hand, ops retry 7"),
         (node("n1"), failure("power"), "by hand"),
         (node("n1", holds_system=False), failure("power"), "ops retry 7"),
         (node("n1", is_staged=True), failure("update"), "by hand"),
