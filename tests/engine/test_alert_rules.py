@@ -129,6 +129,13 @@ async def test_new_engine_and_a_relapse_each_delay_the_end(site):
     assert [await site.alerts(3000, findings=[]), await site.alerts(1000)] == [set(), {Ending.RESOLVED}]
 
 
+async def test_relapse_is_forgotten_after_a_day_and_an_open_fault_is_not(site):
+    await site.alerts(200, findings=[mirror(), "node-down"])
+    assert await site.alerts(100_000, findings=["node-down"]) == {Ending.RESOLVED}
+    assert await site.alerts(findings=[mirror(), "node-down"]) == {"mirror-degraded"}
+    assert await site.alerts(findings=["node-down"]) == {Ending.RESOLVED}
+
+
 async def test_fault_that_gets_worse_is_sent_again_unless_it_flaps(site):
     levels = ((1, 60, True), (2, 60, True), (1, 60, False), (2, 60, False), (1, 4000, False), (2, 60, True))
     for level, seconds, is_sent in levels:

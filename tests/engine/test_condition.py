@@ -46,6 +46,8 @@ CASES = [
     (silent(boot=Boot.STOPPED, keeps_restarting=True), Cause.BOOT),
     (silent(boot=Boot.STOPPED, is_vouched_for=True, refuses_connections=True), Cause.BOOT),
     (silent(holds_system=False), Cause.NEVER_SEEN),
+    (silent(holds_system=False, has_failed_service=True), Cause.SILENT),
+    (Evidence(holds_system=False), None),
     (silent(), Cause.SILENT),
     (silent(has_lost_storage=True, has_failed_service=True), Cause.SILENT),
     (Evidence(default_is_broken=True, has_full_disk=True), Cause.BROKEN_DEFAULT),

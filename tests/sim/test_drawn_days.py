@@ -428,3 +428,18 @@ def test_silent_voter_that_the_majority_needs_is_restarted_only_by_a_person():
         day.story.mishap(day.story.freezes, "node02")
         day.story.wait(300)
         assert {step["kind"] for step in day.owner.steps()} == {"by-hand"}
+
+
+def test_recover_switches_a_node_on_and_plans_another_generation_only_for_one_that_is_down():
+    with new_day(1, Shape(has_voters=True)) as day:
+        site = day.site
+        day.story.fault("node01", "service-silent")
+        plan = site.type("recover node01 --plan").out
+        assert ("suggested: a boot" in plan, "if its system does not boot," in plan) == (True, False)
+        site.quick.do(site.rack.clear_faults("node01", "service-silent"))
+        day.story.mishap(day.story.loses_power, "node01")
+        day.story.wait(5)
+        assert "if its system does not boot," in site.type("recover node01 --plan").out
+        assert site.type("recover node01 -y").code == 0
+        day.story.wait(10)
+        assert (site.runs("node01"), restarts_of(day)) == (True, 1)

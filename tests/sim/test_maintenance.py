@@ -3,14 +3,15 @@
 import asyncio
 import signal
 import time
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot
+from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import RebootOrder, RecoverOrder, UndrainOrder, UpdateOrder
+from plasmatui.model.operation import NodePlan, RebootOrder, RecoverOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.words import OperationState
 from plasmatui.operations.members.silence import Life, Signs, require_restartable
 from plasmatui.operations.runner import rolling
@@ -145,6 +146,24 @@ def test_plan_says_whether_a_node_reboots(rack):
     orders = (order("true"), order(if_needed=True), order("true", if_needed=True))
     plans = [Operator(rack).plan(each, "node04").nodes[0] for each in orders]
     assert [plan.consequences.reboots for plan in plans] == [Reboot.YES, Reboot.YES, Reboot.UNKNOWN]
+
+
+@pytest.mark.parametrize(
+    ("error", "is_optional", "command", "is_skipped"),
+    [
+        ("sudo-refused", True, "", False),
+        ("sudo-refused", False, "", True),
+        ("sudo-refused", True, "true", True),
+        ("ssh-timeout", True, "", True),
+    ],
+)
+async def test_only_a_plain_reboot_is_tried_without_an_optional_sudo(
+    monkeypatch, error, is_optional, command, is_skipped
+):
+    host = Mock(check_sudo=AsyncMock(side_effect=CommandError(error, "no")), target=Mock(sudo_optional=is_optional))
+    monkeypatch.setattr(restart, "observe_system", AsyncMock(return_value=SystemFacts(0.0, SystemKind.OTHER)))
+    plan = await restart._look(order(command), NodePlan("n1"), Mock(hosts=lambda: Mock(system=lambda _: host)))
+    assert bool(plan.skipped) is is_skipped
 
 
 def test_plan_refuses_a_command_for_a_login_without_root(rack):

@@ -53,12 +53,12 @@ class Machine:
         data = {"device": self.sdb["path"], "destroy": False, "content": self.content}
         return msgspec.convert({"disk": {"main": {"device": self.sda["path"]}, "data": data}}, Layout)
 
-    async def check(self, confirmed_uuids=()):
+    async def check(self, confirmed_uuids=(), also_named=()):
         path = self.sda["path"]
-        site = SimpleNamespace(inventory=lambda: SimpleNamespace(nodes={"n1": Node("n1", disks=(path,))}))
+        site = SimpleNamespace(inventory=lambda: SimpleNamespace(nodes={"n1": Node("n1", disks=(path, *also_named))}))
         work = SimpleNamespace(node="n1", site=site, log=print, ask=self.ask)
         confirmed = Confirmed(path, path, "Virtual", SIZE, uuids=confirmed_uuids)
-        await disks.check_disks(work, self.layout, (confirmed,), wiped=False)
+        return await disks.check_disks(work, self.layout, (confirmed,), wiped=False)
 
     async def plan(self, running=needs.Running.INSTALLER):
         return await needs._with_data_disks(NodePlan("n1"), self.layout, None, running)
@@ -98,6 +98,16 @@ async def test_data_that_arrives_on_a_disk_after_its_check_stops_the_wipe(machin
     assert await same_disks.why_disks_differ(work, machine.layout, confirmed) == ""
     machine.sda |= {"uuid": "restored", "fstype": "xfs"}
     assert (await same_disks.why_disks_differ(work, machine.layout, confirmed)).endswith("/sda")
+
+
+async def test_data_disk_is_not_wiped_although_the_inventory_lists_it_among_the_disks(machine):
+    assert [disk.name for disk in await machine.check(also_named=(machine.sdb["path"],))] == ["sda"]
+
+
+async def test_disk_without_a_twin_needs_no_comparison_of_contents(machine):
+    machine.sdb["model"] = "Another"
+    await machine.check(("formatted since",))
+    assert machine.questions == []
 
 
 async def test_unreadable_data_disk_is_not_blank(machine):

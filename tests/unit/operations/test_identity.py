@@ -208,3 +208,10 @@ def test_cards_of_guests_are_not_those_of_this_host(tmp_path, monkeypatch):
             (tmp_path / card / name).write_text(f"{text}\n")
     monkeypatch.setattr(cards, "_DEVICES", tmp_path)
     assert sorted(cards.hardware_macs()) == [MAC1, MAC2]
+
+
+def test_silent_node_is_judged_again_when_the_last_node_that_ran_without_power_stops():
+    made = rack(*WRONG["on"])
+    made.take_affected()
+    made.put(node("n2", ssh=A))
+    assert made.take_affected() == {"n1", "n2"}

@@ -30,7 +30,7 @@ from plasmatui.model.words import Lifecycle, OperationState, Power, Stage
 from plasmatui.report import next_steps
 from plasmatui.report.advice import step_json, step_text
 from plasmatui.report.next_steps import Situation
-from tests.support.states import BOOTED, DEAD_BMC, OFF, STOPPED, group, node
+from tests.support.states import BOOTED, DEAD_BMC, IN_INSTALLER, OFF, STOPPED, group, node
 
 NOW = 10_000.0
 SILENT = LifeSigns(is_silent=True)
@@ -413,3 +413,8 @@ def test_part_and_warning_keep_their_own_steps_beside_an_outage():
 def test_only_a_member_gets_time_after_an_election(name, expected):
     situation = Situation({name: node(name, "service-unhealthy")}, (group("n2", "n3", since=NOW),), {}, (), NOW)
     assert gist(situation.next_step(name)) == expected
+
+
+@pytest.mark.parametrize("state", [node("n1", "node-down"), node("n1", "in-installer", stage=IN_INSTALLER)])
+def test_failed_operation_does_not_explain_a_cause_that_it_cannot_have_left(state):
+    assert site(state, failed=[failure("reboot", "storage-missing")]).next_step("n1") == site(state).next_step("n1")

@@ -1,0 +1,36 @@
+"""Whether the folder of a machine that was renamed from a to b is moved."""
+
+import pytest
+
+from plasmatui.engine.identity.whereabouts import Directory, decide
+
+
+def directory(folders, owners="", files=None):
+    """`owners` and `files`: pairs of a folder and the machine whose folder it is, or of which it has a file."""
+
+    def has_file_of(folder, machine):
+        return None if files is None else folder + machine in files.split()
+
+    return Directory(frozenset(folders), lambda folder, machine: folder + machine in owners.split(), has_file_of)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "directories", "expected"),
+    [
+        ("b", [directory("a")], "moves"),
+        ("b", [directory("b")], "stays"),
+        ("ab", [directory("a")], "doubt"),
+        ("ab", [directory("a", "aa")], "stays"),
+        ("ab", [directory("a", "ab")], "moves"),
+        ("ab", [directory("ab", "bb")], "stays"),
+        ("ab", [directory("ab", "ab bb")], "doubt"),
+        ("ab", [directory("ab", files="bb")], "stays"),
+        ("ab", [directory("a"), directory("a", "ab")], "moves"),
+        ("ab", [directory("a", files=""), directory("a", "ab")], "doubt"),
+        ("ab", [directory("ab", files="ab bb"), directory("a", "ab")], "doubt"),
+        ("ab", [directory("a"), directory("a", "ab"), directory("b", "bb")], "doubt"),
+    ],
+)
+def test_folder_moves_only_on_proof(nodes, directories, expected):
+    decision = decide(directories, {"a": "b"}, set(nodes))[0]
+    assert (bool(decision.moves), bool(decision.doubts)) == (expected == "moves", expected == "doubt")
