@@ -2,10 +2,14 @@
 
 from collections.abc import Sequence
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 
 from plasmatui.model.words import without_node
+
+BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
+"""A UUID that the kernel generates at each boot (Linux, Documentation/admin-guide/sysctl/kernel.rst)."""
 
 
 class Identity(msgspec.Struct, frozen=True):

@@ -9,7 +9,7 @@ import weakref
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError, Completed
-from plasmatui.model.facts import Identity, SystemFacts, SystemKind
+from plasmatui.model.facts import BOOT_ID, Identity, SystemFacts, SystemKind
 from plasmatui.paths import lock
 from plasmatui.remote.answers import errors_of, script, until_answered
 from plasmatui.remote.asking import ask
@@ -20,9 +20,6 @@ if TYPE_CHECKING:
 
 TIMEOUT: Final = 60.0
 MAX_BYTES: Final = 1024 * 1024
-
-BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
-"""A UUID that the kernel generates at each boot (Linux, Documentation/admin-guide/sysctl/kernel.rst)."""
 
 _PROFILES: Final = "/nix/var/nix/profiles"
 _PROFILE: Final = f"{_PROFILES}/system"

@@ -17,10 +17,10 @@ import asyncssh
 
 from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
+from plasmatui.model.facts import BOOT_ID as BOOT_ID  # released under this module
 from plasmatui.remote import files
 from plasmatui.remote.answers import until_answered
 from plasmatui.remote.channel import Collected, Feed, Output, Running
-from plasmatui.remote.facts import BOOT_ID as BOOT_ID  # released under this module
 from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.fence import OLD, SAID, guarded
 from plasmatui.remote.link import Link

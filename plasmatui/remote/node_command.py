@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui.model.command import CommandError
+from plasmatui.model.facts import BOOT_ID
 from plasmatui.remote.batch import Guard, Question, Required, ask_batch, run_batch
-from plasmatui.remote.facts import BOOT_ID
 from plasmatui.remote.units import Units
 
 if TYPE_CHECKING:

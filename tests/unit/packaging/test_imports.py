@@ -7,11 +7,13 @@ from graphlib import TopologicalSorter
 
 import grimp
 import msgspec
+import pytest
 
 from plasmatui.model import wire
 from plasmatui.model.orders import ORDERS
 
 
+@pytest.mark.slow
 def test_no_circles_of_imports() -> None:
     """Each module can be read, loaded and tested with what stands below it. Imports for types count too."""
     graph = grimp.build_graph("plasmatui", cache_dir=None)
