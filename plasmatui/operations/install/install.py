@@ -280,8 +280,7 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
             return await read_layout_disks(work, layout), await check_disks(work, layout, confirmed, wiped=wiped)
 
         checked, disks = await work.look("check-disks", check)
-        if not work.history.was_begun("disko"):  # a wipe that is under way changes them itself
-            unchanged_disks = work.provided(lambda: why_disks_differ(work, layout, checked), has_waited=True)
+        unchanged_disks = work.provided(lambda: why_disks_differ(work, layout, checked), has_waited=True)
         work.log("disks: " + "; ".join(disk.title for disk in disks))
         prepared = await _fit(work, prepared, _kernel_names(disks))
     await network_trial.try_network(work, prepared.configuration)

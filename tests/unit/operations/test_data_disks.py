@@ -90,7 +90,7 @@ async def test_data_without_a_signature_stops_the_installation(machine, offset):
 
 async def test_data_that_arrives_on_a_disk_after_its_check_stops_the_wipe(machine, monkeypatch):
     monkeypatch.setattr(same_disks, "installer", lambda _: machine)
-    work = SimpleNamespace(node="n1")
+    work = SimpleNamespace(node="n1", history=SimpleNamespace(was_begun=lambda _: False))
     blank = await same_disks.read_layout_disks(work, machine.layout)
     machine.write("sdb", 4096)
     assert (await same_disks.why_disks_differ(work, machine.layout, blank)).endswith("/sdb")
@@ -98,6 +98,17 @@ async def test_data_that_arrives_on_a_disk_after_its_check_stops_the_wipe(machin
     assert await same_disks.why_disks_differ(work, machine.layout, confirmed) == ""
     machine.sda |= {"uuid": "restored", "fstype": "xfs"}
     assert (await same_disks.why_disks_differ(work, machine.layout, confirmed)).endswith("/sda")
+
+
+async def test_wipe_is_repeated_only_on_the_same_disks_whatever_it_has_written(machine, monkeypatch):
+    monkeypatch.setattr(same_disks, "installer", lambda _: machine)
+    work = SimpleNamespace(node="n1", history=SimpleNamespace(was_begun=lambda step: step == "disko"))
+    checked = await same_disks.read_layout_disks(work, machine.layout)
+    machine.write("sdb", 4096)
+    machine.sda |= {"uuid": "new", "fstype": "xfs"}
+    assert await same_disks.why_disks_differ(work, machine.layout, checked) == ""
+    machine.sda |= {"serial": "swapped"}
+    assert (await same_disks.why_disks_differ(work, machine.layout, checked)).startswith("the wipe was not repeated")
 
 
 async def test_data_disk_is_not_wiped_although_the_inventory_lists_it_among_the_disks(machine):
