@@ -17,7 +17,6 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import BOOT_ID
 from plasmatui.remote.batch import Guard, Question, Required, ask_batch, run_batch
-from plasmatui.remote.units import Units
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -78,12 +77,6 @@ async def require_root(host: Host) -> None:
     if uid.out.strip() != b"0":
         text = f"{host.node}: --run needs root. Log in as root, or set `ssh.sudo` in the inventory"
         raise CommandError("sudo-refused", text)
-
-
-def shows_command(units: Units | None) -> bool:
-    """Whether a reading of a node's units has a command that runs. None: the node has no systemd."""
-    unit = None if units is None else units.get(UNIT)
-    return unit is not None and unit.active.encode() not in _ENDED
 
 
 async def is_any_running(host: Host) -> bool:

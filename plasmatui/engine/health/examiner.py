@@ -15,12 +15,12 @@ from plasmatui.engine.health.part_faults import NodeParts, without_unnamed
 from plasmatui.engine.health.storage import FIRST_QUESTIONS, Circumstances, Storage, read_storage
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.model.command import Completed
+from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.parts import PartKind, Reading
 from plasmatui.model.words import Lifecycle
 from plasmatui.remote.apart import why_failed
-from plasmatui.remote.node_command import shows_command
+from plasmatui.remote.node_command import is_any_running
 from plasmatui.remote.unit_endings import Endings, ask_endings, without_idle_gettys
 from plasmatui.remote.units import Units, is_ignored, units_argv, units_of
 from plasmatui.storage.expected import Holdings
@@ -46,13 +46,15 @@ _OF_STORAGE: Final = ("*.mount", "systemd-fsck@*", "systemd-cryptsetup@*", "zfs-
 @dataclass(frozen=True)
 class Examination:
     """One reading of a node. `units`: None if systemd has not listed them. `units_problem`: why that is a fault.
-    `endings`: of the units that were restarted since the last reading."""
+    `endings`: of the units that were restarted since the last reading.
+    `has_command_ended`: the node has had a command of `reboot --run`, and its systemd says that none runs."""
 
     storage: Storage
     units: Units | None
     units_problem: str
     is_settled: bool
     endings: Mapping[str, Endings]
+    has_command_ended: bool = False
 
     @property
     def problems(self) -> dict[str, str]:
@@ -88,7 +90,16 @@ class Examiner:
         if units is not None:
             units = await without_idle_gettys(host, units)
             endings = await ask_endings(host, units, self._history(node).new_restarts(units))
-        return Examination(storage, units, problem, is_settled, endings)
+        return Examination(storage, units, problem, is_settled, endings, await self._has_command_ended(node, host))
+
+    async def _has_command_ended(self, node: str, host: Host) -> bool:
+        state = self._store.states.get(node)
+        if state is None or not state.may_write_firmware:
+            return False
+        try:
+            return not await is_any_running(host)
+        except CommandError:
+            return False  # the next reading asks again
 
     def _history(self, node: str) -> UnitHistory:
         return self._histories.setdefault(node, UnitHistory())
@@ -117,7 +128,7 @@ class Examiner:
                 found.units, found.endings, known, time.monotonic(), ignored=ignored, explained=explained
             )
         self._machines.take(node, known, (*storage.readings, of_units), UNREADABLE_FOR)
-        if not found.units_problem and not shows_command(found.units):
+        if found.has_command_ended:
             self._machines.expectations.command_ended(node)
         if found.units is None:
             return None

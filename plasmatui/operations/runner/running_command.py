@@ -1,4 +1,4 @@
-"""No operation disrupts a node on which a command of `reboot --run` still runs."""
+"""While a command of `reboot --run` runs, no operation reboots its node over SSH, or activates a system on it."""
 
 from __future__ import annotations
 

@@ -143,7 +143,8 @@ async def restart(work: NodeWork, order: RebootOrder) -> None:
     if work.node in order.unneeded:
         work.update(wave=0)
         work.turns.spare(work.node)
-        raise NodeFailedError("refused", f"{work.node} is not rebooted, because it needs that only since the plan")
+        text = f"{work.node} needs a reboot now, but the plan that you confirmed had none for it, so it is not rebooted"
+        raise NodeFailedError("refused", text)
     await wait_turn(work, order, "nothing was changed on it", had_turn=had_turn)
     if asks_first and not await _is_needed(work, "check-reboot-again"):
         return
