@@ -298,6 +298,26 @@ def test_a_clock_that_was_set_back_does_not_tell_how_long_no_engine_ran() -> Non
         assert previous.away == away
 
 
+@pytest.mark.parametrize(
+    ("boot_id", "by_uptime", "by_wall_clock", "away"),
+    [("same", 60, -7140, 60), ("same", 1000, 400, 1000), ("same", 5, 7200, 7200), ("other", 60, -7140, math.inf)],
+)
+def test_uptime_tells_how_long_no_engine_ran(monkeypatch, tmp_path, boot_id, by_uptime, by_wall_clock, away):
+    previous = PreviousEngine(Memory(SimpleNamespace(put_rows=lambda _: None)), *[None] * 4)
+    monkeypatch.setattr("plasmatui.engine.process.previous_engine.BOOT_ID", tmp_path / "boot_id")
+
+    def set_clocks(id_, uptime, wall):
+        (tmp_path / "boot_id").write_text(id_)
+        clocks = SimpleNamespace(time=lambda: wall, clock_gettime=lambda _: uptime, CLOCK_BOOTTIME=7)
+        monkeypatch.setattr("plasmatui.engine.process.previous_engine.time", clocks)
+
+    set_clocks("same", 100.0, 1e9)
+    previous.close()
+    set_clocks(boot_id, 100.0 + by_uptime, 1e9 + by_wall_clock)
+    previous.recall()
+    assert previous.away == away
+
+
 @pytest.mark.parametrize(("away", "told"), [(7200.0, "120 min"), (math.inf, "an unknown time")])
 async def test_after_a_long_time_a_person_releases_it(world: World, away: float, told: str) -> None:
     nodes = (NodeRecord("n1", OperationState.WAITING), NodeRecord("n2", DONE))

@@ -25,6 +25,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import LifecycleChanged
+from plasmatui.model.facts import BOOT_ID
 from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import ConsoleStatus
 from plasmatui.operations.kinds import kind_of, order_of
@@ -34,8 +35,11 @@ from plasmatui.operations.runner.runner import Runner, interrupted
 ALIVE = "alive"
 """Journal key: Unix seconds when an engine last ran."""
 
+UPTIME = "alive-uptime"
+"""Journal key: the same moment as an `_Uptime`, which no change of the clock affects."""
+
 ALIVE_PACE = 10.0
-"""Seconds between two writes of this key."""
+"""Seconds between two writes of these keys."""
 
 SET_BACK = 60.0
 """Seconds by which a clock may be corrected without a doubt about the time that has passed."""
@@ -57,6 +61,23 @@ SESSIONS_LAST = 120.0
 """Seconds after which no BMC keeps a dead engine's session."""
 
 
+class _Uptime(msgspec.Struct, frozen=True):
+    """Seconds since the boot of this host that has this id. The id is "" where /proc does not show it."""
+
+    boot_id: str = ""
+    seconds: float = 0.0
+
+
+_UPTIME = msgspec.msgpack.Decoder(_Uptime)
+
+
+def _uptime() -> _Uptime:
+    try:
+        return _Uptime(Path(BOOT_ID).read_text().strip(), time.clock_gettime(time.CLOCK_BOOTTIME))
+    except OSError:
+        return _Uptime()
+
+
 class PreviousEngine:
     """State of the previous engine process, and the state stored for the next one.
 
@@ -64,7 +85,7 @@ class PreviousEngine:
         spawn: runs a task of the engine.
 
     Attributes:
-        away: seconds without a running engine; 0 if none ever ran, infinite if the clock was set back since.
+        away: seconds without a running engine; 0 if none ever ran, infinite if no clock can tell.
     """
 
     def __init__(
@@ -87,9 +108,7 @@ class PreviousEngine:
 
     def recall(self) -> None:
         """Read the stored state, once the journal is loaded."""
-        last = self._memory.read_one(ALIVE, _WALL.decode, LONG_AGO)
-        gone = time.time() - last if last else 0.0
-        self.away = max(0.0, gone) if gone > -SET_BACK else math.inf
+        self.away = self._time_away()
         held = self._memory.read_one(CONSOLES, _NAMES.decode, list[str]())
         if held and self.away < SESSIONS_LAST:
             self._left = set(held)
@@ -99,6 +118,19 @@ class PreviousEngine:
                 self._store.note("another version of plasmatui stored a state that this version does not know", node)
             elif node in self._store.states:
                 self._store.tell(node, "journal", payload)
+
+    def _time_away(self) -> float:
+        last = self._memory.read_one(ALIVE, _WALL.decode, LONG_AGO)
+        by_wall_clock = time.time() - last if last else 0.0
+        then, now = self._memory.read_one(UPTIME, _UPTIME.decode, _Uptime()), _uptime()
+        if then is not None and now.boot_id and then.boot_id == now.boot_id and then.seconds <= now.seconds:
+            # The uptime of a virtual machine stands still while it is saved. Only the wall clock shows that time.
+            return max(by_wall_clock, now.seconds - then.seconds)
+        return max(0.0, by_wall_clock) if by_wall_clock > -SET_BACK else math.inf
+
+    def _note_alive(self) -> None:
+        self._memory.put(ALIVE, repr(time.time()).encode())
+        self._memory.put(UPTIME, msgspec.msgpack.encode(_uptime()))
 
     def keep(self, node: str, payload: LifecycleChanged) -> None:
         """Store a node's lifecycle."""
@@ -138,11 +170,11 @@ class PreviousEngine:
         self._memory.put(CONSOLES, msgspec.msgpack.encode(sorted(self._consoles.open_nodes | self._left)))
         if time.monotonic() - self._kept >= ALIVE_PACE:
             self._kept = time.monotonic()
-            self._memory.put(ALIVE, repr(time.time()).encode())
+            self._note_alive()
 
     def close(self) -> None:
         """Store that this engine released all consoles."""
-        self._memory.put(ALIVE, repr(time.time()).encode())
+        self._note_alive()
         self._memory.put(CONSOLES, msgspec.msgpack.encode([]))
 
     @property

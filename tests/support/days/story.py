@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import math
 import random
 import time
 
+from plasmatui.engine.process.previous_engine import ALIVE_PACE
 from plasmatui.model.bmc import Device
 from plasmatui.model.operation import PowerOrder
+from plasmatui.operations.runner.runner import STALE
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.machine.faults import CATALOGUE, FaultError
 from tests.support.days.acts import Asked
@@ -72,7 +73,8 @@ class Story:
         self._endings = []
         self._colleagues_work = {}
         self._releases = 0
-        self._clock_was_set = self._engine_was_killed = -math.inf
+        self._killed_at = 0.0
+        self._clock_jumps = []
 
     def draw(self):
         """Let the day happen."""
@@ -123,8 +125,13 @@ class Story:
     def set_clock(self, seconds):
         clock = time.time
         self._site.note(f"The clock jumps by {seconds} s.")
-        self._clock_was_set = self._site.now
+        self._clock_jumps.append((self._site.now, seconds))
         self._site.patch.setattr(time, "time", lambda: clock() + seconds)
+
+    def _recent_time(self):
+        """Return what the wall clock showed when the engine may last have stored it."""
+        jumps = (seconds for at, seconds in self._clock_jumps if self._site.now - at < 2 * ALIVE_PACE)
+        return time.time() - max(0, sum(jumps)) - 2 * ALIVE_PACE
 
     def end_passing_faults(self):
         self.wait(max([0, *(at - self._site.now for at, _ in self._endings)]) + 1)
@@ -211,12 +218,12 @@ class Story:
         unrepeatable = (each for each in site.operations() if isinstance(each.order, PowerOrder))
         self._judge.cut_off.update(each.number for each in unrepeatable)
         site.terminal.kill_engine()
-        self._engine_was_killed = site.now
+        self._killed_at = self._recent_time()
         self._endings.append((site.now + self._chance.choice((5, 60, 400)), self._start_engine))
 
     def _start_engine(self):
         self._site.note("An engine starts.")
-        self._judge.has_held |= self._clock_was_set > self._engine_was_killed - 60
+        self._judge.has_held |= time.time() - self._killed_at > STALE
         self._site.quick.engine()
 
     # People
