@@ -348,11 +348,13 @@ def test_operation_that_a_new_engine_holds_hides_no_failed_part_of_its_node():
         day.story.order("reboot node01")
         site.until(lambda: step_of(site.operations()[0].nodes[0], "wait-system"), 60, pause=0.5)
         site.terminal.kill_engine()
-        day.story.fault("node01", "supply-failed")
+        for fault in ("supply-failed", "mirror-degraded", "unit-failed"):
+            day.story.fault("node01", fault)
         time.sleep(1200)
         site.quick.engine()
-        day.story.wait(400)
-        assert (bool(site.operations()[0].held), alerts_of(day, "node01")) == (True, ["PROBLEM part-failed"])
+        day.story.wait(800)
+        assert site.operations()[0].held
+        assert site.standing_alerts("node01") == {"part-failed", "mirror-degraded", "unit-failed"}
 
 
 def test_pause_of_our_own_power_cycle_is_no_power_loss_after_a_cancel():

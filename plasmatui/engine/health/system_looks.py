@@ -38,6 +38,7 @@ from plasmatui.model import wire
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.evidence import unless_future
+from plasmatui.model.expected import Expected
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, UNIT_FAILED, JoinSeen, NodeSystem
 from plasmatui.model.words import Health, Lifecycle, Power
@@ -213,7 +214,8 @@ class SystemLooks:
         state = self._store.states.get(name)
         if state is None or state.power.value is Power.OFF:
             return False
-        return not self._machines.expectations.of(state).is_changing
+        # An operation that waits for a person may do so for days, and reads no disk meanwhile.
+        return self._machines.expectations.of(state) is not Expected.DISRUPTED
 
     def _expects_login(self, name: str) -> bool:
         """Whether a failed login is worth reporting."""

@@ -40,6 +40,9 @@ ALERTS = {
 }
 """The ids that report a harm. An outage has as many as a boot has ways to fail."""
 
+_OF_OPERATIONS = {Harm.OUTAGE, Harm.CUT_OFF, Harm.SERVICE, Harm.WORKLOAD, Harm.CRASHES}
+"""What an operation that disrupts a node may cause itself. A failed disk or unit needs its own alert."""
+
 _OF_PARTS = {"disk-failing", "mirror-degraded", "part-failed", "storage-missing", "unit-failed"}
 _NO_OUTAGES = {"restarted", "quorum-lost", "bmc-unreachable", *_OF_PARTS}
 _OF_OUTAGES = {"node-down", "power-lost", "login-lost", "in-installer", "emergency-shell", "kernel-panic"}
@@ -52,8 +55,8 @@ class Judge:
     hit: the nodes to which the day has done something bad.
     away: the nodes that their owner has drained, switched off or booted for a rescue.
     last_change: when a machine last became better or worse.
-    has_held: the owner has held an operation, or a new engine has, to which a changed clock showed a long absence. It
-        is reported like any that waits for a person.
+    has_held: the owner has held an operation, or a new engine has, because the clock has jumped forward as it does
+        in a virtual machine that was saved. It is reported like any that waits for a person.
     cut_off: the `power` operations whose engine was killed. No engine repeats them without a person.
     """
 
@@ -133,13 +136,20 @@ class Judge:
     def _is_disrupted(self, node):
         store = self._site.terminal.engine._store
         row = store.operations.row(store.states[node].operation, node)
-        if row is None or not row.disturbed:
-            return False
-        is_reported_as_held = f"operation {store.states[node].operation} held" in self._site.standing_alerts("cluster")
-        return row.state is OperationState.RUNNING or (row.state is OperationState.WAITING and is_reported_as_held)
+        return row is not None and row.disturbed and row.state is OperationState.RUNNING
+
+    def _is_reported_as_held(self, node):
+        """Whether an alert says that the operation which has disrupted the node waits for a person."""
+        store = self._site.terminal.engine._store
+        number = store.states[node].operation
+        row = store.operations.row(number, node)
+        standing = self._site.standing_alerts(node) | self._site.standing_alerts("cluster")
+        return row is not None and row.disturbed and f"operation {number} held" in standing
 
     def _is_reported(self, node, harm):
         standing = self._site.standing_alerts(node)
+        if harm in _OF_OPERATIONS and self._site.terminal.engine is not None and self._is_reported_as_held(node):
+            return True
         if harm in (
             Harm.OUTAGE,
             Harm.CUT_OFF,
