@@ -6,11 +6,10 @@ import contextlib
 import random
 import time
 
-from plasmatui.report.operation import is_queued
 from plasmatui.sim.machine.machine import Phase
 from tests.support.days.hands import Hands
 from tests.support.days.judge import Judge
-from tests.support.days.owner import Owner
+from tests.support.days.owner import Owner, is_working
 from tests.support.days.site import open_site
 from tests.support.days.story import Story, draw_shape
 from tests.support.days.truth import harms_of, why_busy, why_next_boot_fails
@@ -46,7 +45,7 @@ class Day:
         site, judge = self.site, self.judge
         self.story.end_passing_faults()
         time.sleep(10)
-        self._wait_until(lambda: not judge.is_waiting() and not any(map(_is_working, site.operations())))
+        self._wait_until(lambda: not judge.is_waiting() and not any(map(is_working, site.operations())))
         self.story.reveal_hidden_flaws()
         self._wait_until(lambda: not judge.is_waiting())
         generations = self._newest_generations()
@@ -76,14 +75,14 @@ class Day:
         end, last_step = site.now + LONGEST_REPAIR, site.now
         while site.now < end:
             kind = self.owner.take_step()
-            is_at_work = any(map(_is_working, site.operations()))
+            is_at_work = any(map(is_working, site.operations()))
             is_busy = any(why_busy(site, node) for node, each in site.machines.items() if each.phase is Phase.BOOTING)
             if kind or is_at_work or is_busy or self._cancel_queued() or self.story.end_one_intention():
                 last_step = site.now
             elif not (self._unwell() or self._has_cordon()) or site.now - last_step > self._patience():
                 return
             if is_at_work:
-                site.until(lambda: not any(map(_is_working, site.operations())), 120)
+                site.until(lambda: not any(map(is_working, site.operations())), 120)
             elif kind in (None, "wait"):
                 time.sleep(20)
         self.judge.fail("progress", "the steps do not end")
@@ -119,10 +118,3 @@ class Day:
                 judge.fail("progress", f"{node} would not survive a reboot: {why}")
             if state["lifecycle"] not in ("active", "enrolled", "installed") or "cordoned" in state["flags"]:
                 judge.fail("progress", f"{node} is left {state['lifecycle']} {state['flags']}")
-
-
-def _is_working(record):
-    """Whether an operation goes on by itself, and not only after a person or in its maintenance window."""
-    if record.held or any(row.answers for row in record.nodes):
-        return False
-    return not all(row.state.ended or is_queued(row) for row in record.nodes)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from tests.support.days.truth import Harm, boots, harms_of, why_busy
+from tests.support.days.truth import Harm, harms_of, why_busy
 
 _DISKS = {"mirror-degraded": "", "disk-failing": ""}
 REPAIRS = {
@@ -44,7 +44,10 @@ class Hands:
             if site.cluster is not None and site.shape.cluster in parts:
                 site.cluster.sick.discard(node)
             if recipe in AT_THE_CONSOLE and self._looks_dead(node, recipe):
-                self._restart(node, uses_boot_menu=node in site.shape.without_bmc or recipe == AFTER_COMMAND)
+                if node in site.shape.without_bmc or recipe == AFTER_COMMAND:
+                    self._try_generations(node, recipe)
+                else:
+                    self._restart(node)
         for record in site.operations():
             for row in record.nodes:
                 if row.answers and row.node in nodes:
@@ -56,15 +59,21 @@ class Hands:
         is_left_to_command &= recipe != AFTER_COMMAND
         return Harm.OUTAGE in harms_of(site, node) and not why_busy(site, node) and not is_left_to_command
 
-    def _restart(self, node, *, uses_boot_menu):
-        """In the boot menu, a person tries one older generation after the other."""
+    def _try_generations(self, node, recipe):
+        """Restart the machine, and then try one older generation of its boot menu after the other."""
         site = self._site
-        machine, system = site.machines[node], site.system(node)
-        if uses_boot_menu:  # its screen shows that the disk is missing
-            site.quick.do(site.rack.clear_faults(node, "system-disk-gone"))
-            if not boots(site, node, system.chosen):
-                system.oneshot = max(number for number in system.bootable if boots(site, node, number))
-        site.note(f"The owner restarts {node} at the machine, with generation {system.chosen}.")
+        system = site.system(node)
+        site.quick.do(site.rack.clear_faults(node, "system-disk-gone"))  # its screen shows that the disk is missing
+        others = sorted(set(system.bootable) - {system.chosen}, reverse=True)
+        self._restart(node)
+        while others and self._looks_dead(node, recipe):
+            system.oneshot = others.pop(0)
+            self._restart(node)
+
+    def _restart(self, node):
+        site = self._site
+        machine = site.machines[node]
+        site.note(f"The owner restarts {node} at the machine, with generation {site.system(node).chosen}.")
         site.outside(lambda: machine._run(machine._reset() if machine.powered else machine._power_on()))
         time.sleep(5)
         site.until(lambda: site.runs(node), 300)

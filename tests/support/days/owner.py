@@ -1,10 +1,12 @@
-"""An owner who knows only what `plasmatui nodes --json` prints, and follows its next steps."""
+"""An owner who knows only what `plasmatui nodes --json` and `plasmatui ops` show, and follows the next steps."""
 
 from __future__ import annotations
 
 import re
 import time
 from collections import Counter
+
+from plasmatui.report.operation import is_queued
 
 WIPES = ("install", "provision", "add", "replace", "reprovision", "decommission", "restore", "recover-cluster")
 
@@ -94,11 +96,21 @@ class Owner:
         if is_still_shown():
             line = step["then"].removeprefix("plasmatui ")
             line = line if line.startswith("ops release") else f"{line} -y --detach"
-            if "Wait for its end" in site.type(line).err:
-                site.until(lambda: not site.operations(), 1800)
+            if site.type(line).code != 0 and self._is_any_running():  # that operation may be in the way
+                site.until(lambda: not self._is_any_running(), 1800)
                 if is_still_shown():
                     site.type(line)
             time.sleep(2)
+
+    def _is_any_running(self):
+        return any(map(is_working, self._site.operations()))
+
+
+def is_working(record):
+    """Whether an operation goes on by itself, and not only after a person or in its maintenance window."""
+    if record.held or any(row.answers for row in record.nodes):
+        return False
+    return not all(row.state.ended or is_queued(row) for row in record.nodes)
 
 
 def _gist(step):
