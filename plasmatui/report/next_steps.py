@@ -330,8 +330,7 @@ class Situation:
         if failure is None and node in self._early_failures:
             return after_early_failure(state, self._early_failures[node])
         if state.is_draining and (failure is None or failure.kind != "drain"):
-            what = f"The drain of {node} has not finished. Ask whether it is still needed."
-            return ByHand(what, FAILED_OPERATION, (node,), then=run(UNDRAIN, node))
+            return treatment_of(state, Cause.UNFINISHED_DRAIN, failure, is_rented=self._is_rented(node))
         if failure is None or state.expected is Expected.OFF:
             return None
         if (node in failure.went_back or failure.kind == "reboot") and state.finding(GENERATION_DRIFT):

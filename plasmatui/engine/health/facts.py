@@ -84,8 +84,6 @@ def silence_is_wrong(state: NodeState, expected: Expected, answered: float | Non
 def is_missed_on_purpose(state: NodeState, expected: Expected, now: float) -> bool:
     """Whether it is no news that Kubernetes, Slurm or Ceph misses a node: it is off or in a rescue on purpose, or it
     boots, or has just done so. A boot ends no fault that the node had before."""
-    if not any(each.ready is False for each in state.facts.workloads):
-        return False
     stage = state.stage
     is_joining = stage is not None and stage.outcome == "healthy" and end_of_wait(stage.since, REJOIN, now)
     is_booting = bool(end_of_boot(state, now) or is_joining) and state.finding("service-unhealthy") is None

@@ -371,9 +371,9 @@ class HealthWatch:
             if each.askable and each.status is not Health.UNKNOWN and each.service not in down
         )
         running = [step.service for step in stop_steps(answering, self._inventory())] if out else []
-        findings = service_findings(
-            found, now, silence_wrong=wrong, out=out or is_missed_on_purpose(state, expected, now)
-        )
+        excused = down if is_missed_on_purpose(state, expected, now) else set()
+        judged = [each for each in found if each.service not in excused]
+        findings = service_findings(judged, now, silence_wrong=wrong, out=out)
         findings |= drain_findings(expected, running, now)
         if self._answered and self._last_answer(node) is None:
             findings |= unseen_findings(state, found, now)

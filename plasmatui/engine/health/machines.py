@@ -53,7 +53,8 @@ OUTDATED: Final = 3600.0
 """Seconds after which the reading of a system no longer shows that it is well."""
 
 POWER_CYCLE: Final = 60.0
-"""Seconds after a cancel for which a machine may be off only because the operation's power cycle has not ended."""
+"""Seconds after a cancel for which a machine may be off only because the operation's power cycle has not ended.
+IPMI 2.0 (28.3, 28.9) asks for a pause of at least a second, and lets a site set up to 255. A minute is our choice."""
 
 SOURCE: Final = "health"
 _DECODER: Final = msgspec.msgpack.Decoder(tuple[Finding, ...])
