@@ -3,18 +3,20 @@
 import asyncio
 from unittest.mock import Mock
 
+import msgspec
 import pytest
 import pytest_asyncio
 from msgspec.structs import replace
 
 from plasmatui.engine.health.machines import Machines
+from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.engine.process.news import NewsDesk
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import NodeServices, ServiceState
 from plasmatui.model.node import BmcState
 from plasmatui.model.operation import NodeRecord, RebootOrder
 from plasmatui.model.orders.bmc import RestartBmcOrder
-from plasmatui.model.parts import Part, PartKind
+from plasmatui.model.parts import Part, PartFault, PartKind
 from plasmatui.model.step import Effect
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Stage
 from plasmatui.report.message import Ending
@@ -153,3 +155,52 @@ async def test_operation_that_failed_before_there_was_a_hook_raises_no_alert(sit
     rows = (NodeRecord("n1", OperationState.FAILED, error="timeout"),)
     site.store.failed = (FailedOperation(7, "update", "update", end, rows),)
     assert await site.alerts() == expected
+
+
+async def test_faults_that_keep_coming_share_a_message_and_delay_it_only_so_long(site):
+    ids = ["mirror-degraded", "disk-full", "part-failed", "storage-missing", "unit-failed"]
+    assert [await site.alerts(20, findings=ids[:count]) for count in range(1, 6)] == [*[set()] * 4, set(ids)]
+
+
+async def test_stopped_boot_neither_hides_nor_delays_a_failed_part(site):
+    assert "mirror-degraded" in await site.alerts(findings=["no-dhcp-answer", mirror()], stage=ON_NETWORK)
+
+
+async def test_lasting_fault_of_a_part_and_an_outage_do_not_delay_each_others_end(site):
+    site.set("n2", findings=["disk-full"])
+    await site.alerts(200, findings=["node-down", mirror()])
+    assert await site.alerts(findings=["node-down"]) == {Ending.RESOLVED}
+    assert await site.alerts(findings=[]) == {Ending.RESOLVED}
+
+
+async def test_fault_of_a_removed_node_is_not_resolved(site):
+    site.set("n2", findings=["node-down"])
+    await site.alerts(200)
+    del site.store.states["n2"]
+    assert await site.alerts() == {Ending.NODE_REMOVED}
+
+
+async def test_silenced_part_is_not_resolved(site):
+    await site.alerts(200, findings=[mirror()])
+    site.desk._machines.parts = lambda _: NodeParts((PartFault("mirror-degraded", mirror().subjects[0], ""),))
+    assert await site.alerts(findings=[]) == {Ending.SILENCED}
+
+
+@pytest.mark.parametrize(
+    ("state", "why"), [("held", {"question": "Go on?", "answers": ("stop",)}), ("waiting", {"held": "by ada"})]
+)
+async def test_operation_that_waits_for_a_person_raises_an_alert(site, state, why):
+    site.row(RebootOrder(), state, **why)
+    assert await site.alerts() == {"held"}
+
+
+async def test_worker_waits_for_no_election(site):
+    site.store.groups = (group("n2"),)
+    site.store.nodes["n1"] = replace(site.store.nodes["n1"], voter=False)
+    assert await site.alerts(findings=["service-unhealthy"]) == {"service-unhealthy"}
+
+
+@pytest.mark.parametrize(("stored", "is_sent"), [({}, False), ({"ended": True}, True), ({"level": 1}, True)])
+async def test_open_alert_of_an_old_version_without_its_part_is_not_sent_again(site, stored, is_sent):
+    site.memory.put("notified:n1", msgspec.msgpack.encode({("mirror-degraded", "", 0): {"at": 1.0, **stored}}))
+    assert bool(await site.alerts(findings=[mirror()])) is is_sent

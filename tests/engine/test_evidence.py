@@ -8,11 +8,12 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.engine.health.facts import is_missed_on_purpose
-from plasmatui.model.diagnosis import Cause, diagnose
+from plasmatui.model.diagnosis import Boot, Cause, Evidence, Installer, diagnose
 from plasmatui.model.evidence import evidence_of, may_vote
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, WorkloadFacts
 from plasmatui.model.health import LOGIN_REFUSED, LOGIN_SILENT
+from plasmatui.model.life_signs import LastScreen, LifeSigns
 from plasmatui.model.node import BmcState, PowerState, StageState
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import BmcStatus, Lifecycle, Severity, Stage
@@ -104,3 +105,27 @@ async def test_silence_does_not_show_that_a_node_is_down(fields, outcome, ago, h
     boot = SimpleNamespace(outcome=outcome, dead_end=outcome == "stopped", begin=time.time() - ago)
     boots = Mock(current=lambda _: boot, timelines=AsyncMock(return_value=(boot, Mock(halted=has_crashed_before))))
     assert await is_seen_down("n1", Mock(state=lambda _: node("n1", "node-down", **fields), boots=boots)) is is_down
+
+
+@pytest.mark.parametrize(
+    ("evidence", "cause"),
+    [
+        ({"expected": Expected.OFF, "has_failed_unit": True}, Cause.UNIT),
+        ({"expected": Expected.RESCUE}, None),
+        ({"signs": LifeSigns(last_screen=LastScreen.SHUTDOWN)}, None),
+        ({"signs": LifeSigns(last_screen=LastScreen.SETUP, outage=1), "installer": Installer.LOADED}, None),
+        ({"boot": Boot.STOPPED, "has_bmc": False}, None),
+        ({"boot": Boot.RUNNING}, None),
+        ({"boot": Boot.RUNNING, "has_bmc": False, "accepts_login": False}, Cause.BOOTING),
+        ({"signs": LifeSigns(outage=1), "is_off": True, "accepts_login": False}, Cause.POWER),
+        ({"is_vouched_for": True, "is_off": True, "accepts_login": False, "has_bmc": False}, Cause.OUT_OF_REACH),
+        ({"default_is_broken": True, "has_failed_service": True}, Cause.SERVICE),
+    ],
+)
+def test_login_and_power_count_for_more_than_older_signs(evidence, cause):
+    assert diagnose(Evidence(**evidence)) is cause
+
+
+def test_drained_voter_does_not_vote_and_a_machine_that_is_off_does_not_boot():
+    assert not may_vote(node("n1", lifecycle=Lifecycle.DRAINED), ())
+    assert evidence_of(node("n1", power=OFF, stage=BOOTING), (), NOW).boot is not Boot.RUNNING

@@ -164,3 +164,12 @@ async def test_command_that_was_left_running_must_be_seen_to_end(site):
 async def test_reboot_that_has_run_no_command_writes_no_firmware(site, order, effect):
     site.row(order, "failed", effect)
     assert not site["n1"].may_write_firmware
+
+
+async def test_reading_during_the_operation_does_not_end_its_command(site):
+    site.row(RebootOrder(run="flash"), "held")
+    site.expectations.command_ended("n1")
+    assert site.observe(operation=0, facts=login()).may_write_firmware
+    site.row(RebootOrder(run="flash"), "done")
+    site.expectations.command_ended("n1")
+    assert not site.observe(findings=["service-silent"]).may_write_firmware

@@ -3,11 +3,22 @@
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
-from plasmatui.engine.health.disk_faults import reading_of
-from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, without_unnamed
+from plasmatui.engine.health.disk_faults import answers_of, reading_of, with_answers, with_growth
+from plasmatui.engine.health.part_faults import (
+    KnownDisk,
+    NodeParts,
+    findings_of,
+    from_earlier_version,
+    with_reading,
+    without_unnamed,
+)
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
+from plasmatui.model.node import Finding
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+from plasmatui.model.words import Severity
+from plasmatui.storage.smart import Answer, Report
 
 UNNAMED = PartFault("mirror-degraded", Part("", PartKind.ARRAY), "")
 NAMED = PartFault("mirror-degraded", Part("md0", PartKind.ARRAY, source="md"), "")
@@ -37,3 +48,75 @@ def test_only_the_failure_of_a_worn_disk_is_a_second_fault(condition, was_worn_o
         disks=[disk], known=known, contents=lambda _: SimpleNamespace(name="", text=""), has_sleepers=False, problems=()
     )
     assert [(fault.finding, fault.part.name) for fault in reading.faults] == expected
+
+
+MEMBER = PartFault("mirror-degraded", Part("sda", PartKind.DISK, serial="S1", alias="a", group="md0", source="md"), "")
+
+
+@pytest.mark.parametrize(
+    ("reading", "findings", "removed"),
+    [
+        ({}, [], ("sda",)),
+        ({"only_faults": True}, [], ()),
+        ({"well": {"sda"}}, [], ()),
+        ({"well": {"md0"}}, [], ()),
+        ({"unknown": {"sda"}}, ["mirror-degraded"], ()),
+        ({"problem": "it hangs"}, ["mirror-degraded"], ()),
+        ({"faults": (replace(MEMBER, finding="disk-failing"),)}, ["disk-failing"], ()),
+    ],
+)
+def test_only_a_good_reading_ends_a_fault(reading, findings, removed):
+    known = with_reading(NodeParts((MEMBER,)), Reading("md", **reading), 5.0)
+    assert ([each.finding for each in known.faults], known.removed) == (findings, removed)
+
+
+def test_fault_keeps_its_beginning_and_serial_number_and_a_part_that_is_back_is_not_removed():
+    dead = replace(MEMBER, part=replace(MEMBER.part, serial=""))
+    known = with_reading(NodeParts((MEMBER,), ("sda", "sdb", "sdc")), Reading("md", (dead,), {"sdb"}), 5.0)
+    assert (known.faults[0].part, known.removed) == (replace(MEMBER.part, read=5.0), ("sdc",))
+    assert list(findings_of(known.faults, ["a"])) == ["part-silenced"]
+
+
+def test_only_findings_of_parts_are_converted_from_an_old_version():
+    stored = [Finding(id_, Severity.ERROR, "", "", 1.0, ("a line",)) for id_ in ("disk-full", "login-lost")]
+    assert [each.finding for each in from_earlier_version(stored)] == ["disk-full"]
+
+
+@pytest.mark.parametrize(
+    ("counts_by_day", "condition"),
+    [
+        ({0: 50, 1: 50}, "ok"),
+        ({0: 0, 1: 8, 2: 8}, "warning"),
+        ({0: 0, 1: 8, 9: 8}, "ok"),
+        ({0: 0, 1: 8, 2: 0, 3: 8, 4: 0, 5: 8}, "warning"),
+        ({0: 0, 1: 40, 9: 40}, "failing"),
+    ],
+)
+def test_disk_fails_only_if_it_keeps_losing_sectors(counts_by_day, condition):
+    disk, known = DiskHealth("sda", DiskCondition.OK), {}
+    for day, count in counts_by_day.items():
+        reports = [Report(Answer.STATUS, disk, {"sectors": count}, True), Report(Answer.ASLEEP, DiskHealth("sdb"))]
+        known = with_answers(known, answers_of(reports), day * 86400.0)
+    assert (list(known), with_growth(disk, known["sda"]).condition) == (["sda"], condition)
+    assert known["sda"].is_only_worn_out is (condition != "failing")
+    assert not with_answers({}, {"sda": Report(Answer.STATUS, disk)}, 0.0)["sda"].was_worn_out
+
+
+@pytest.mark.parametrize(
+    ("answering", "known", "has_sleepers", "expected"),
+    [
+        ([], {}, False, (["S1"], set(), set())),
+        ([], {"S1": KnownDisk(0.0)}, False, (["S1"], set(), set())),
+        ([], {"S1": KnownDisk(0.0, was_worn_out=True)}, False, (["S1", "S1 failure"], set(), set())),
+        ([], {}, True, ([], set(), {"S1"})),
+        (["S1"], {"S1": KnownDisk(0.0)}, False, ([], {"S1"}, set())),
+        (["S2"], {"S2": KnownDisk(9.0)}, False, ([], {"S1", "S2"}, set())),
+    ],
+)
+def test_failing_disk_that_is_gone_stays_a_fault_until_another_comes(answering, known, has_sleepers, expected):
+    failing = PartFault("disk-failing", Part("S1", PartKind.DISK, serial="S1", source="smart", since=5.0), "")
+    unreadable = PartFault("source-unreadable", Part("smart", PartKind.SOURCE, source="smart"), "")
+    disks = [DiskHealth("sda", DiskCondition.OK, serial=serial) for serial in answering]
+    parts = NodeParts((MEMBER, unreadable, failing), disks=known)
+    reading = reading_of(disks, parts, None, (), has_sleepers=has_sleepers)
+    assert ([each.part.name for each in reading.faults], reading.well, reading.unknown) == expected

@@ -11,8 +11,10 @@ from plasmatui.model.command import Completed
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan
 from plasmatui.model.system import Disk as Confirmed
-from plasmatui.nix.disks.disks import LSBLK_ARGV
-from plasmatui.nix.disks.layout import Layout
+from plasmatui.nix.disks.blank import Occupancy, occupancy_of
+from plasmatui.nix.disks.disks import LSBLK_ARGV, Device, Disk
+from plasmatui.nix.disks.kept import to_format
+from plasmatui.nix.disks.layout import Layout, Part
 from plasmatui.operations.install import disks, needs, same_disks
 from plasmatui.operations.runner.endings import NodeLeftError
 
@@ -164,3 +166,21 @@ async def test_disks_without_serial_numbers_are_told_apart_by_content(machine, c
     machine.answer = "wipe"
     await machine.check(confirmed)
     assert bool(machine.questions) == asks
+
+
+def test_only_partitions_that_get_a_file_system_and_have_none_are_formatted():
+    partitions = {"new": {"content": XFS}, "used": {"content": XFS}, "raw": {}}
+    layout = msgspec.convert({"content": {"type": "gpt", "partitions": partitions}}, Part)
+    parts = (("disk-data-new", ""), ("disk-data-used", "xfs"), ("disk-data-raw", ""))
+    devices = tuple(Device(label, SIZE, bool(signature), label) for label, signature in parts)
+    assert to_format("data", layout, Disk("sdb", "sdb", table="gpt", parts=parts, partitions=devices)) == [devices[0]]
+    assert to_format("data", Part(), Disk("sdb", "sdb")) == []
+
+
+@pytest.mark.parametrize(("size", "expected"), [(4096, Occupancy.BLANK), (0, Occupancy.UNKNOWN)])
+async def test_small_device_is_read_whole_and_one_without_a_size_is_not_blank(machine, tmp_path, size, expected):
+    async def succeeds(argv):
+        return (await machine.run(argv)).status == 0
+
+    (tmp_path / "small").write_bytes(bytes(size))
+    assert await occupancy_of(Device(str(tmp_path / "small"), size, False), succeeds) is expected

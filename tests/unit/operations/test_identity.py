@@ -215,3 +215,82 @@ def test_silent_node_is_judged_again_when_the_last_node_that_ran_without_power_s
     made.take_affected()
     made.put(node("n2", ssh=A))
     assert made.take_affected() == {"n1", "n2"}
+
+
+def ids(value, serial="", **more):
+    return {"uuid": value, "serial": serial, **more}
+
+
+@pytest.mark.parametrize(
+    "nodes",
+    [
+        [node("n1", bmc=ids(A, "S1"), ssh=ids(B, "S2")), node("n2", bmc=A)],
+        [node("n1", bmc=ids(A, "S1"), ssh=ids(B, "S2")), node("n2", ssh=B)],
+        [node("n1", bmc=A), node("n2", bmc=B, ssh=A), node("n3", bmc=A)],
+        [
+            node("n1", bmc=ids("", "S1")),
+            node("n2", ssh=ids("", "S1", model="M1")),
+            node("n3", bmc=C, ssh=ids(C, model="M1")),
+        ],
+        [node("n1", bmc=A, ssh=ids(B, model="M1"))],
+        [node("n1", bmc=ids("010203", "S1"), ssh=ids(B, "S2"))],
+        [after(node("n1", bmc=ids(A, "S1")), node("n1", bmc=ids("", "S1")))],
+        [after(node("n1", ssh={"hostname": "nixos"}), node("n1", ssh={"hostname": "web"}))],
+    ],
+)
+def test_value_that_is_shared_partial_or_generic_contradicts_nothing(nodes):
+    assert kinds(*nodes) == []
+
+
+def test_two_machines_with_each_others_names_are_no_clones():
+    assert kinds(node("n1", ssh=ids(A, hostname="n2")), node("n2", ssh=ids(B, hostname="n1"))) == ["host"]
+    assert kinds(node("n1", ssh=ids(A, hostname="n2")), node("n2")) == ["host"]
+    assert [identity.is_other_name(name, "n1") for name in ("localhost", "n1.example", "web")] == [False, False, True]
+
+
+@pytest.mark.parametrize(
+    ("hostname", "runs", "gets"), [("n1", "n1", "nixos-system-x"), ("web", "x", "nixos-system-x"), ("web", "web", "x")]
+)
+def test_new_system_renames_only_a_host_that_has_its_name_from_the_old_one(hostname, runs, gets):
+    running = SystemFacts(1.0, SystemKind.NIXOS, running=f"/nix/store/a-nixos-system-{runs}-25.11")
+    assert kinds(node("n1", ssh={"hostname": hostname}, system=running), system=f"/nix/store/b-{gets}-26.05") == []
+
+
+def test_name_that_a_person_has_accepted_may_change():
+    renamed = after(node("n1", ssh={"hostname": "web"}), node("n1", ssh={"hostname": "db"}))
+    accepted = identity.Accepted(renamed.accepted.identities, renamed.accepted.routes, waived=("name:web",))
+    assert (kinds(renamed), kinds(dataclasses.replace(renamed, accepted=accepted))) == (["changed"], [])
+
+
+def test_swapped_outlets_show_despite_a_shared_uuid_until_the_other_node_is_accepted_or_removed():
+    silent = dataclasses.replace(node("n1", bmc=A), silent=True)
+    alive = dataclasses.replace(node("n2", bmc=A, ssh=B), alive="SSH answers")
+    assert kinds(silent, alive) == ["on"]
+    assert kinds(silent, dataclasses.replace(alive, accepted=identity.Accepted(waived=("off:",)))) == []
+    known = rack(silent, alive)
+    assert identity.waivers("n1", known) == ()
+    known.remove("n2")
+    assert contradictions("n1", known) == contradictions("n2", known) == ()
+
+
+def test_only_the_first_agreeing_machine_of_a_model_concerns_all_nodes():
+    known = rack(node("n1"), dataclasses.replace(node("n2"), silent=True), dataclasses.replace(node("n3"), alive="SSH"))
+    known.take_affected()
+    for name, value, affected in (("n4", A, {"n1", "n2", "n3", "n4"}), ("n5", B, {"n2", "n5"})):
+        known.put(node(name, bmc=value, ssh=ids(value, model="M1")))
+        assert known.take_affected() == affected
+
+
+def test_each_protocol_is_remembered_once_and_only_for_its_address():
+    first = node("n1", bmc=ids(A, protocol="ipmi"))
+    for now in (first, node("n1", bmc={}), node("n1", bmc=ids(A, protocol="redfish"), address="another")):
+        later = after(first, now)
+        assert [each.uuid for each in identity.learned(later, rack(later)).identities] == [A]
+
+
+@pytest.mark.parametrize(
+    ("hostname", "proof"), [("n1", "its system has this name"), ("web", "BMC and system could not")]
+)
+def test_uuid_that_two_bmcs_report_confirms_no_machine(hostname, proof):
+    known = rack(node("n1", bmc=ids(A, "Unknown"), ssh=ids(A, hostname=hostname)), node("n2", bmc=A))
+    assert identity.describe("n1", known).startswith(proof)

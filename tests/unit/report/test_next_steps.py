@@ -30,6 +30,7 @@ from plasmatui.model.words import Lifecycle, OperationState, Power, Stage
 from plasmatui.report import next_steps
 from plasmatui.report.advice import step_json, step_text
 from plasmatui.report.next_steps import Situation
+from plasmatui.report.operation_steps import error_on, while_running
 from tests.support.states import BOOTED, DEAD_BMC, IN_INSTALLER, OFF, STOPPED, group, node
 
 NOW = 10_000.0
@@ -418,3 +419,76 @@ def test_only_a_member_gets_time_after_an_election(name, expected):
 @pytest.mark.parametrize("state", [node("n1", "node-down"), node("n1", "in-installer", stage=IN_INSTALLER)])
 def test_failed_operation_does_not_explain_a_cause_that_it_cannot_have_left(state):
     assert site(state, failed=[failure("reboot", "storage-missing")]).next_step("n1") == site(state).next_step("n1")
+
+
+def running(*rows, order=None, held=""):
+    return OperationRecord(9, order or UpdateOrder(), "ada", "", 1.0, OperationState.RUNNING, rows, Pace(), held=held)
+
+
+def test_question_and_hold_name_only_the_nodes_that_wait():
+    done, waiting = NodeRecord("n1", OperationState.DONE), NodeRecord("n2", OperationState.WAITING)
+    asking = NodeRecord("n3", OperationState.HELD, question="Go on?", answers=("stop",))
+    assert while_running(running(done, waiting, asking)).nodes == ("n3",)
+    assert while_running(running(done, waiting, held="by ada")).nodes == ("n2",)
+    assert Situation({"n1": node("n1")}, (), {9: running(done, waiting)}, (), NOW).next_step("n1") is None
+
+
+def test_failed_command_shows_its_own_last_lines_and_is_never_repeated_by_itself():
+    rows = tuple(NodeRecord(name, OperationState.FAILED, error=name, evidence=(f"of {name}",)) for name in ("n2", "n1"))
+    failed = replace(failure("reboot", runs_command=True), nodes=rows)
+    assert "Its last lines: of n1." in site(node("n1"), failed=(failed,)).next_step("n1").what
+    assert error_on("n1", failed) == "n1"
+
+
+@pytest.mark.parametrize(
+    "other",
+    [{"expected": Expected.DRAINED}, {"power": OFF}, {"expected": Expected.OFF, "power": OFF, "holds_system": False}],
+)
+def test_retry_is_proposed_if_it_undoes_nothing_on_its_other_nodes(other):
+    situation = site(node("n1"), node("n2", **other), failed=(failure("update", not_begun=("n2",)),))
+    assert situation.next_step("n1").line == "ops retry 7"
+
+
+@pytest.mark.parametrize(
+    ("words", "succeeded", "kind"), [("rollback", False, ByHand), ("rollback", True, Run), ("recover", False, Run)]
+)
+def test_unfinished_rollback_is_proposed_until_it_has_failed(words, succeeded, kind):
+    state = node("n1", "generation-drift", attempts=(Attempt(words, 200.0, succeeded),))
+    assert isinstance(site(state, failed=(failure("update", went_back=("n1",)),)).next_step("n1"), kind)
+
+
+def test_only_ended_repairs_of_the_same_cause_count_as_returns():
+    attempts = [Attempt("recover", 1.0, True, Cause.POWER, over=at) for at in (0.0, 1.0, 2.0)]
+    state = node("n1", "power-lost", power=OFF, attempts=(*attempts, Attempt("recover", 3.0, True, over=3.0)))
+    assert site(state).next_step("n1").line == "power on n1"
+
+
+def test_operation_hides_the_step_of_a_warning_but_not_of_a_part():
+    situation = site(node("n1", "generation-drift", "mirror-degraded", operation=9))
+    assert situation.next_step("n1", "generation-drift") is None
+    assert situation.next_step("n1", "mirror-degraded") == situation.next_step("n1") is not None
+
+
+def test_dead_bmc_keeps_its_own_step_beside_a_failed_service():
+    situation = site(node("n1", "bmc-unreachable", "service-silent", bmc=DEAD_BMC))
+    assert (situation.next_step("n1").line, type(situation.next_step("n1", "bmc-unreachable"))) == (
+        "recover n1",
+        ByHand,
+    )
+
+
+def test_check_of_one_command_says_nothing_about_another():
+    assert isinstance(site(node("n1", "power-lost", power=OFF, plan_checks=GUARDED)).next_step("n1"), Wait)
+
+
+def test_drained_node_gets_no_service_started_after_a_failed_operation():
+    state = node("n1", "service-silent", expected=Expected.DRAINED, lifecycle=Lifecycle.DRAINED)
+    assert isinstance(site(state, failed=(failure("update"),)).next_step("n1"), ByHand)
+
+
+def test_blank_machine_that_is_down_waits_for_its_boot():
+    booting = StageState(Stage.FIRMWARE, NOW, begin=NOW)
+    steps = [
+        site(node("n1", id_, holds_system=False, stage=booting)).next_step("n1") for id_ in ("node-down", "part-failed")
+    ]
+    assert list(map(type, steps)) == [Wait, ByHand]

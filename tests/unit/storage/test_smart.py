@@ -1,15 +1,16 @@
 """What is made of smartctl's answers, and what is said of a failing disk's contents."""
 
 import json
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
 
-from plasmatui.model.command import Completed
+from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.disk_health import DiskHealth
 from plasmatui.nix.mirrors import md_without, pool_survives
 from plasmatui.storage import disk_contents
-from plasmatui.storage.smart import Answer, Device, parse_scan, report_of, why_unusable
+from plasmatui.storage.smart import Answer, Device, ask_disks, parse_scan, report_of, why_unreadable, why_unusable
 from plasmatui.text import is_clean
 
 
@@ -144,3 +145,35 @@ def test_what_a_disk_holds():
     text = layout.contents(DiskHealth("sda", serial="S1")).text
     assert text == "it holds the pool tank, / (a mirror covers it) and /boot, /srv (no mirror covers it)"
     assert "only its controller knows" in layout.contents(DiskHealth("bus/0 megaraid,1", serial="S2")).text
+
+
+@pytest.mark.parametrize(("bits", "wear", "expected"), [(0x04, 100, True), (0x04, 99, False), (0x05, 100, False)])
+def test_drive_is_only_worn_out_if_nothing_else_is_wrong(bits, wear, expected):
+    assert read(nvme(bits, percentage_used=wear)).is_only_worn_out is expected
+
+
+@pytest.mark.parametrize(("rate", "reallocated"), [(0, {}), (7200, {"reallocated sectors": 9})])
+def test_reallocated_sectors_count_only_on_a_hard_disk(rate, reallocated):
+    sata = ata(
+        (5, "Reallocated_Sector_Ct", 9, ""), (197, "Current_Pending_Sector", 1, ""), (9, "Power_On_Hours", 5, "")
+    )
+    assert read({**sata, "rotation_rate": rate}).counts == {"pending sectors": 1, **reallocated}
+    assert read({**nvme(media_errors=-1), "scsi_grown_defect_list": 9, "rotation_rate": rate}).counts == reallocated
+
+
+def test_failed_status_names_only_the_attributes_that_fail_now():
+    body = ata((5, "Reallocated", 2000, "now"), (190, "Airflow", 60, "past"), passed=False)
+    assert read(body).health.reasons == ("its SMART status is FAILED: Reallocated",)
+
+
+async def test_disk_that_hangs_costs_only_its_answer_and_a_lost_login_is_an_error():
+    host = AsyncMock(**{"run.side_effect": [CommandError("ssh-timeout", ""), CommandError("ssh-lost", "")]})
+    (hung,) = await ask_disks(host, [Device("/dev/sda")])
+    assert (hung.answer, why_unreadable([hung])) == (Answer.NONE, None)
+    with pytest.raises(CommandError):
+        await ask_disks(host, [Device("/dev/sda")])
+
+
+def test_disk_without_a_status_is_a_problem_only_if_no_other_has_one():
+    assert why_unreadable([read({}), read(nvme())]) is None
+    assert why_unreadable([read({})]).startswith("no disk tells")

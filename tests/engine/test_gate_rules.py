@@ -1,0 +1,187 @@
+"""What fails the health gate, and after how long it decides."""
+
+import time
+from dataclasses import replace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.cluster.result import ServiceHealth
+from plasmatui.model.command import Completed
+from plasmatui.model.words import Health
+from plasmatui.operations.members import gate
+from plasmatui.operations.members.subject import Subject
+from plasmatui.operations.members.verdict import NodeHealth, Sample, ailments, baseline, problems
+from plasmatui.remote.unit_endings import Endings
+from plasmatui.remote.units import Unit, Units
+from plasmatui.storage.expected import Holdings
+from plasmatui.storage.presence import Presence
+from tests.support.stepwork import StepWork, answer, failure_of
+
+CRASHED = Unit("activating", "auto-restart", "exit-code", id="job")
+LOCKED_DISK = {"multi-user.target": Unit("active"), "systemd-cryptsetup@data.service": Unit("activating")}
+
+
+def sample(status=Health.OK, unit="active", *, askable=True, groups=(), loaded=None, **units):
+    """Return a reading of a node with the service etcd."""
+    health = {"etcd": ServiceHealth("n1", "etcd", status, askable=askable)} if status else {}
+    own = {"etcd.service": Unit(unit)} if unit else {}
+    return Sample("n1", {"etcd": "etcd.service"}, health, groups, Units(loaded=own | (loaded or {}), **units))
+
+
+def member(name="etcd", leader="n2", status="healthy", **fields):
+    return sample(groups=(RaftGroup(name, (Member("n1", "n1", status=status, **fields),), leader),))
+
+
+def restarted(count):
+    return sample(loaded={"job": Unit("active", restarts=count, id="job", run="run")})
+
+
+WELL, ILL, STOPPED = sample(), sample(Health.FAILED), sample(Health.UNKNOWN, "inactive")
+FAILED_JOB, CRASHING_JOB, BOOTING = sample(failed=("job",)), sample(loaded={"job": CRASHED}), sample(booting=True)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        (WELL, ILL, ["etcd failed: "]),
+        (WELL, sample(askable=False), ["etcd ok: "]),
+        (WELL, sample(None, "inactive"), ["etcd is no longer in the inventory"]),
+        (WELL, FAILED_JOB, ["unit job has failed"]),
+        (FAILED_JOB, FAILED_JOB, []),
+        (restarted(1), CRASHING_JOB, ["unit job crashed, and systemd restarts it"]),
+        (CRASHING_JOB, CRASHING_JOB, []),
+        (ILL, sample(unit=""), []),
+        (ILL, sample(Health.UNKNOWN, ""), ["etcd does not run: its unit is gone"]),
+        (STOPPED, sample(None), []),
+        (STOPPED, sample(Health.UNKNOWN, askable=False), []),
+        (STOPPED, member("other", status="dead"), []),
+        (STOPPED, member(leader=""), ["etcd: no leader that a majority agrees on"]),
+        (member(), member(), []),
+        (member(), member(status="dead"), [f"etcd: {member(status='dead').groups[0].members[0].condition}"]),
+        (member(), member(voter=False), ["etcd: it does not vote any more"]),
+        (member(voter=False), member(voter=False), []),
+        (member(status="dead"), member(status="dead"), []),
+    ],
+)
+def test_node_must_be_as_well_as_before_and_run_its_services(before, after, expected):
+    assert [each.text for each in problems(after, baseline([before]))] == expected
+
+
+def test_healthy_member_and_service_that_cannot_be_asked_are_no_ailments():
+    assert ailments(member()) == ailments(sample(Health.FAILED, askable=False)) == []
+    assert str(baseline([WELL])) == "healthy: etcd"
+
+
+class Gate(StepWork):
+    """`readings`: what the node shows from each second on. `checks`: the seconds at which its boot id was compared."""
+
+    def __init__(self, monkeypatch):
+        super().__init__()
+        self.readings, self.checks, self.endings, self.began = {}, [], Endings(crashes=1), 0.0
+        self.policy = self.site.inventory().policy
+        self.policy.check, self.site.inventory().ignore_sensors, self.site.inventory().services = "", {}, {}
+        self.host = AsyncMock(**{"run.return_value": Completed(1)})
+        answer(monkeypatch, gate, system=self.host, healthy="", health_hooks=(), storage_of_this_boot=Holdings())
+        answer(monkeypatch, gate, ask_crash_loops=set(), faulty_units=set())
+        answer(monkeypatch, gate, read_presence=Presence({}, (), {}, frozenset(), None, False))
+        monkeypatch.setattr(gate, "sample_of", self._sample)
+        monkeypatch.setattr(gate, "ask_endings", self._endings)
+        monkeypatch.setattr(gate, "require_subject", self._compare)
+
+    @property
+    def seconds(self):
+        return time.monotonic() - self.began
+
+    async def _sample(self, _, __, units=None):
+        assert self.seconds < 1000, "the gate does not end"
+        found = self.readings[max(at for at in self.readings if at <= self.seconds)]
+        return replace(found, units=units or found.units)
+
+    async def _endings(self, _, __, restarts):
+        return dict.fromkeys(restarts, self.endings)
+
+    async def _compare(self, *_):
+        self.checks.append(self.seconds)
+
+    async def wait(self, readings, soak=0, **before):
+        self.readings, self.began = readings, time.monotonic()
+        health = NodeHealth(("etcd",), **before)
+        return await failure_of(self.look("gate", lambda: gate.wait_healthy(self, Subject(), health, 60, soak)))
+
+    async def remember_health(self, readings):
+        self.readings, self.began = readings, time.monotonic()
+        return await gate.remember_health(self)
+
+
+@pytest.fixture
+def work(monkeypatch):
+    return Gate(monkeypatch)
+
+
+@pytest.mark.parametrize(
+    ("readings", "options", "passes", "seconds"),
+    [
+        ({0: WELL}, {}, True, 1.5),
+        ({0: WELL}, {"soak": 100}, True, 100),
+        ({0: ILL}, {}, False, 60),
+        ({0: WELL, 1.2: ILL}, {}, False, 60),
+        ({0: restarted(1), 1.2: ILL}, {"failed": ("job",)}, False, 60),
+        ({0: WELL, 10: ILL, 20: WELL}, {"soak": 30}, True, 47),
+        ({0: FAILED_JOB, 10: WELL}, {}, True, 11),
+        ({0: STOPPED, 10: FAILED_JOB, 20: WELL}, {"soak": 5}, True, 23),
+        ({0: WELL, 10: FAILED_JOB}, {"soak": 100}, False, 30),
+        ({0: WELL, 10: FAILED_JOB}, {"soak": 20}, False, 20),
+        ({0: BOOTING, 100: WELL}, {}, True, 101),
+        ({0: BOOTING}, {}, False, 600),
+        ({0: BOOTING}, {"boot": ("unfinished",)}, True, 1.5),
+        ({0: sample(booting=True, loaded=LOCKED_DISK)}, {}, True, 1.5),
+        ({0: restarted(1)}, {}, True, 45),
+        ({0: restarted(1)}, {"failed": ("job",)}, True, 1.5),
+        ({0: restarted(1)}, {"restarted": ("job 1 run",)}, True, 1.5),
+        ({0: restarted(1), 10: restarted(2)}, {}, True, 55),
+        ({0: WELL}, {"storage": Holdings(pools=("tank",))}, False, 60),
+    ],
+)
+async def test_gate_decides_as_soon_as_it_can(work, readings, options, passes, seconds):
+    assert (await work.wait(readings, **options) is None) is passes
+    assert seconds <= work.seconds <= seconds + 2 * gate.MAX_INTERVAL
+
+
+@pytest.mark.parametrize(("endings", "is_watched"), [(Endings(has_good_run=True), False), (Endings(), True)])
+async def test_restart_without_a_crash_fails_nothing(work, endings, is_watched):
+    work.endings = endings
+    assert await work.wait({second: restarted(second + 1) for second in range(100)}) is None
+    assert (work.seconds >= gate.SOAK) is is_watched
+
+
+async def test_boot_is_compared_at_intervals_and_at_once_by_a_new_engine(work):
+    await work.wait({0: WELL}, soak=80)
+    assert [seconds // 10 for seconds in work.checks] == [3, 6, 8]
+    work.earlier("gate")
+    await work.wait({0: WELL}, soak=80)
+    assert work.checks[3] < 1
+
+
+async def test_silenced_pool_may_be_missing(work):
+    work.site.inventory().ignore_sensors = {"n1": ("tank",)}
+    assert await work.wait({0: WELL}, storage=Holdings(pools=("tank",))) is None
+
+
+async def test_own_check_counts_only_if_it_has_passed_before(work):
+    assert (await work.remember_health({0: WELL})).checks == ()
+    assert await work.wait({0: WELL}, checks=("passed",)) is None
+    work.policy.check = "false"
+    assert (await work.remember_health({0: WELL})).checks == ()
+    assert await work.wait({0: WELL}) is None
+    assert "the check `false`" in (await work.wait({0: WELL}, checks=("passed",))).message
+    assert (await work.wait({0: WELL}, checks=("passed",), storage=Holdings(pools=("tank",)))).id == "storage-missing"
+
+
+@pytest.mark.parametrize(
+    ("readings", "healthy", "seconds"),
+    [({0: WELL}, ("etcd",), 0), ({0: ILL, 0.7: WELL}, ("etcd",), 1), ({0: ILL}, (), 1)],
+)
+async def test_one_late_answer_before_the_change_excuses_no_service(work, readings, healthy, seconds):
+    assert ((await work.remember_health(readings)).services, round(work.seconds)) == (healthy, seconds)

@@ -1,0 +1,217 @@
+"""What `reboot` decides about one node, also with `--run` and `--if-needed`."""
+
+import contextlib
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+from msgspec.structs import replace
+
+from plasmatui.model.command import CommandError, Completed
+from plasmatui.model.consequences import Reboot
+from plasmatui.model.facts import SystemFacts, SystemKind
+from plasmatui.model.operation import NodePlan, RebootOrder
+from plasmatui.operations.members.verdict import NodeHealth, Problem
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.rolling import LeftOutError
+from plasmatui.operations.update import restart, run_command
+from plasmatui.operations.update.reboot_need import RebootNeed
+from plasmatui.remote import node_command
+from plasmatui.remote.node_command import NodeCommand, Reading, State
+from tests.support.stepwork import StepWork, answer, failure_of
+
+YES, NO, UNKNOWN = (RebootNeed(each, "a reason") for each in (Reboot.YES, Reboot.NO, Reboot.UNKNOWN))
+PLAIN, IF_NEEDED = RebootOrder(), RebootOrder(if_needed=True)
+RUN, BOTH = RebootOrder(run="flash", run_timeout=10), RebootOrder(run="flash", if_needed=True)
+NIXOS = SystemFacts(1.0, SystemKind.NIXOS, running="a", booted="a", next="a", base="a")
+RUNS, ENDED = Reading(State.RUNS, lines=("writing",)), Reading(State.ENDED)
+
+
+@pytest.fixture
+def work(monkeypatch):
+    inert = ("wait_turn", "wait_for_boot", "reboot", "sample_of", "require_subject", "mark", "require_root")
+    answer(monkeypatch, restart, **dict.fromkeys(inert), in_maintenance=contextlib.nullcontext(), is_canary=False)
+    answer(monkeypatch, restart, observe_system=NIXOS, remember_health=NodeHealth(), read_boot_id="first")
+    answer(monkeypatch, restart, wait_healthy="well", ailments=(), read_changes=(), ask_reboot_need=NO)
+    answer(monkeypatch, run_command, require_no_command=None, read_boot_id="first", system=None)
+    answer(monkeypatch, NodeCommand, start=None, read=ENDED)
+    monkeypatch.setattr(restart, "with_turns", AsyncMock(side_effect=lambda order, plans, _: (order, plans)))
+    made = StepWork()
+    made.site.hosts().system().check_sudo = AsyncMock()
+    return made
+
+
+@pytest.mark.parametrize(
+    ("order", "needs", "drains", "acts", "outcome"),
+    [
+        (PLAIN, [NO], True, "reboot", "rebooted"),
+        (IF_NEEDED, [YES], True, "reboot", "rebooted"),
+        (IF_NEEDED, [NO, YES], False, "", "not rebooted"),
+        (IF_NEEDED, [YES, NO], False, "", "not rebooted"),
+        (IF_NEEDED, [YES, YES, NO], True, "", "not rebooted"),
+        (IF_NEEDED, [UNKNOWN], False, "", restart.CANNOT_TELL),
+        (replace(IF_NEEDED, unneeded=("n1",)), [YES], False, "", "refused"),
+        (RUN, [NO], True, "start-command reboot", "rebooted"),
+        (BOTH, [YES], True, "start-command reboot", "rebooted"),
+        (BOTH, [NO], True, "start-command", "not rebooted"),
+        (BOTH, [UNKNOWN], True, "start-command", restart.CANNOT_TELL),
+    ],
+)
+async def test_node_is_rebooted_only_while_it_says_so(work, monkeypatch, order, needs, drains, acts, outcome):
+    answer(monkeypatch, restart, ask_reboot_need=needs)
+    error = await failure_of(restart.restart(work, order))
+    assert (restart.in_maintenance.called, work.acts) == (drains, acts.split())
+    assert (error.id if error else work.record.after) == outcome
+    assert work.site.boots.stage.called is (outcome == "rebooted")
+
+
+@pytest.mark.parametrize(
+    ("order", "expected"),
+    [
+        (PLAIN, "reboot"),
+        (IF_NEEDED, "check-reboot check-reboot-again reboot"),
+        (RUN, "start-command reboot"),
+        (BOTH, "start-command check-reboot reboot"),
+    ],
+)
+def test_plan_has_the_question_where_it_is_asked(monkeypatch, order, expected):
+    answer(monkeypatch, restart, turn_step=Mock(), gate_step=Mock(), out_steps=(), back_step=())
+    shown = ("check-reboot", "check-reboot-again", "start-command", "reboot")
+    assert [step.id for step in restart.steps(order, "n1", None) if step.id in shown] == expected.split()
+
+
+async def test_reboot_that_the_last_engine_has_begun_is_finished_although_none_is_needed_now(work):
+    work.earlier("reboot", result=None)
+    work.keep("check-reboot", YES)
+    work.keep("check-reboot-again", YES)
+    await restart.restart(work, IF_NEEDED)
+    assert (work.committed, work.record.after) == (True, "rebooted")
+
+
+@pytest.mark.parametrize(
+    ("order", "id_", "stays_out"), [(PLAIN, "x", False), (RUN, "x", True), (RUN, "refused", False)]
+)
+async def test_node_stays_drained_only_after_it_was_changed(work, monkeypatch, order, id_, stays_out):
+    answer(monkeypatch, restart, read_boot_id=NodeFailedError(id_, "no"))
+    assert isinstance(await failure_of(restart.restart(work, order)), LeftOutError) is stays_out
+
+
+@pytest.mark.parametrize(
+    ("order", "facts", "ailments", "outcome"),
+    [
+        (PLAIN, NIXOS, (), "good"),
+        (PLAIN, NIXOS, (Problem("service-unhealthy", ""),), "unmarked"),
+        (PLAIN, replace(NIXOS, next="b"), (), "generation-drift"),
+        (BOTH, replace(NIXOS, next="b"), (), "good"),
+        (PLAIN, replace(NIXOS, next=""), (), "good"),
+        (PLAIN, SystemFacts(1.0, SystemKind.OTHER, next="b"), (), "unmarked"),
+    ],
+)
+async def test_only_the_expected_and_healthy_system_is_marked(work, monkeypatch, order, facts, ailments, outcome):
+    answer(monkeypatch, restart, observe_system=facts, ailments=ailments)
+    error = await failure_of(restart.restart(work, order))
+    assert (error.id if error else "good" if restart.mark.called else "unmarked") == outcome
+
+
+@pytest.mark.parametrize(
+    ("order", "need", "expected"),
+    [
+        (PLAIN, NO, Reboot.YES),
+        (RUN, NO, Reboot.YES),
+        (BOTH, NO, Reboot.UNKNOWN),
+        (IF_NEEDED, YES, Reboot.YES),
+        (IF_NEEDED, NO, ("n1",)),
+        (IF_NEEDED, UNKNOWN, restart.CANNOT_TELL),
+    ],
+)
+async def test_plan_says_whether_the_node_reboots(work, monkeypatch, order, need, expected):
+    answer(monkeypatch, restart, ask_reboot_need=need)
+    locked = NodePlan("n2", skipped="locked")
+    planned, (plan, other) = await restart.look(order, (NodePlan("n1"), locked), work.site)
+    assert (plan.cause or planned.unneeded or plan.consequences.reboots, other) == (expected, locked)
+    assert restart.require_root.called is bool(order.run)
+
+
+@pytest.mark.parametrize("facts", [replace(NIXOS, next=""), SystemFacts(1.0, SystemKind.OTHER, next="b")])
+async def test_plan_compares_no_kernels_without_a_next_generation(work, monkeypatch, facts):
+    answer(monkeypatch, restart, observe_system=facts, read_changes=CommandError("failed", "no such file"))
+    assert not (await restart.look(PLAIN, (NodePlan("n1"),), work.site))[1][0].skipped
+
+
+@pytest.mark.parametrize(
+    ("order", "id_", "is_optional", "is_skipped"),
+    [
+        (PLAIN, "sudo-refused", True, False),
+        (PLAIN, "sudo-refused", False, True),
+        (PLAIN, "ssh-lost", True, True),
+        (RUN, "sudo-refused", True, True),
+    ],
+)
+async def test_only_a_plain_reboot_may_do_without_sudo(work, order, id_, is_optional, is_skipped):
+    host = work.site.hosts().system()
+    host.check_sudo.side_effect, host.target.sudo_optional = CommandError(id_, "no"), is_optional
+    assert bool((await restart.look(order, (NodePlan("n1"),), work.site))[1][0].skipped) is is_skipped
+
+
+@pytest.mark.parametrize(
+    ("readings", "is_cancelled", "answers", "id_"),
+    [
+        ([RUNS, CommandError("ssh-lost", ""), ENDED], False, [], None),
+        ([Reading(State.ENDED, 3)], False, [], "run-failed"),
+        ([Reading(State.NOT_STARTED)], False, [], "run-failed"),
+        ([Reading(State.LOST)], False, ["done"], None),
+        ([Reading(State.LOST)], False, ["stop"], "run-unfinished"),
+        ([RUNS] * 15 + [ENDED], False, ["wait"], None),
+        ([RUNS] * 15 + [ENDED], False, ["stop"], "run-unfinished"),
+        ([RUNS, RUNS, ENDED], True, ["wait"], None),
+    ],
+)
+async def test_person_decides_about_a_late_or_lost_command(work, monkeypatch, readings, is_cancelled, answers, id_):
+    answer(monkeypatch, NodeCommand, read=readings)
+    work.is_cancelled, work.answers = is_cancelled, list(answers)
+    error = await failure_of(restart.restart(work, RUN))
+    assert (error and error.id, work.answers, "reboot" in work.acts) == (id_, [], id_ is None)
+    assert ("writing" in work.lines) is (RUNS in readings)
+
+
+async def test_next_engine_asks_again_and_does_not_repeat_the_command(work):
+    work.earlier("start-command", "wait-command")
+    work.keep("start-command", True)
+    work.answers = ["stop"]
+    assert ((await failure_of(restart.restart(work, RUN))).id, work.acts) == ("run-unfinished", [])
+    assert "is not repeated" in work.lines[0]
+
+
+async def test_command_may_have_started_only_if_the_connection_was_lost(work, monkeypatch):
+    answer(monkeypatch, NodeCommand, start=CommandError("ssh-lost", ""))
+    await run_command.run_command(work, RUN)
+    answer(monkeypatch, NodeCommand, start=CommandError("sudo-refused", ""))
+    with pytest.raises(CommandError):
+        await run_command.run_command(work, RUN)
+
+
+ENTRY = '{"__CURSOR": "c2", "MESSAGE": "writing"}\n'
+
+
+@pytest.mark.parametrize(
+    ("outputs", "state"),
+    [
+        (("first", "no", "inactive", "", ""), State.NOT_STARTED),
+        (("second", "no", "active", "", ""), State.LOST),
+        (("first", "yes", "inactive", "", ""), State.LOST),
+        (("first", "yes", "active", "", ""), State.RUNS),
+        (("first", "yes", "inactive", "0", ENTRY), State.ENDED),
+        (("first", "yes", "inactive", "0", ENTRY * 3), State.RUNS),
+        (("first", "yes", "inactive", "0", "x" * 100), State.ENDED),
+    ],
+)
+async def test_state_of_a_command_follows_from_its_boot_claim_unit_and_status(monkeypatch, outputs, state):
+    monkeypatch.setattr(node_command, "MAX_BYTES", 100)
+    answer(monkeypatch, node_command, ask_batch=tuple(Completed(0, each.encode()) for each in outputs))
+    assert (await NodeCommand("mark", "first").read(None, "c1")).state is state
+    assert "--after-cursor=c1" in node_command.ask_batch.call_args.args[1][-1]
+
+
+async def test_command_needs_root(monkeypatch):
+    answer(monkeypatch, node_command, ask_batch=(Completed(0, b"1000\n"),))
+    with pytest.raises(CommandError, match="needs root"):
+        await node_command.require_root(Mock())

@@ -1,0 +1,287 @@
+"""Which repairs `recover` plans and runs for what it observes, and when it has succeeded."""
+
+import contextlib
+import time
+from dataclasses import replace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from plasmatui.model.command import Completed
+from plasmatui.model.diagnosis import Boot, Evidence, Installer
+from plasmatui.model.expected import Expected
+from plasmatui.model.life_signs import LifeSigns
+from plasmatui.model.operation import NodePlan, RecoverOrder
+from plasmatui.model.words import Power, StepResult
+from plasmatui.operations.members import hosters_rescue, last_good, recover
+from plasmatui.operations.members.condition import Condition
+from plasmatui.operations.members.silence import SILENCE, Life, Signs
+from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.rolling import LeftOutError
+from tests.support.states import node
+from tests.support.stepwork import StepWork, answer, failure_of, in_turn
+
+
+def up(*units, **evidence):
+    return Condition(Evidence(**evidence), Power.ON, units=units)
+
+
+def down(**evidence):
+    return Condition(Evidence(accepts_login=False, **evidence), Power.ON, ssh="no answer")
+
+
+WELL, SILENT, STOPPED_BOOT = up(), down(), down(boot=Boot.STOPPED)
+OFF = replace(down(is_off=True), power=Power.OFF)
+UNHEALTHY, STOPPED_SERVICE = up(has_failed_service=True), up("iam", has_failed_service=True)
+FAILED_UNIT, BROKEN_DEFAULT = up("backup", has_failed_unit=True), up(default_is_broken=True)
+IN_INSTALLER, IN_HOSTERS_RESCUE = down(installer=Installer.SEEN), down(installer=Installer.OF_HOSTER)
+
+
+class Recovery(StepWork):
+    """`repairs`: what was done to the machine. Each lets the node go on to the next of its `conditions`."""
+
+    def __init__(self, monkeypatch):
+        super().__init__()
+        self.repairs, self.conditions = [], [WELL]
+        self.site.monitoring.quiet_for.return_value = SILENCE
+        self.bmc.order_power = self._repair("on")
+        host = AsyncMock(run=self._systemctl)
+        inert = ("remember_boot", "wait_for_voters", "wait_for_boot", "leave_to_disk", "in_mode", "note_host_keys")
+        answer(monkeypatch, recover, **dict.fromkeys(inert), system=host, read_boot_id="first", was_drained=False)
+        answer(monkeypatch, recover, is_seen_down=False, is_off=(), way_back="NEW CARD", why_boot_stopped="")
+        answer(monkeypatch, recover, wait_for_life=Signs(Life.SILENT), remember_target=(None, None))
+        answer(monkeypatch, recover, in_maintenance=contextlib.nullcontext(), pinned=contextlib.nullcontext())
+        answer(monkeypatch, last_good, outcome="", why_impossible="", netboot_obstacle="", netboot_doubt="")
+        answer(monkeypatch, last_good, outlook="an older generation is tried")
+        answer(monkeypatch, recover, System=None)
+        answer(monkeypatch, hosters_rescue, applies_to=False)
+        repairs = {"reboot": "reboot", "restart_by_bmc": "reset", "restart_from": "disk", "change_system": "rollback"}
+        for function, name in repairs.items():
+            monkeypatch.setattr(recover, function, self._repair(name))
+        monkeypatch.setattr(last_good, "boot_last_good", self._repair("last-good"))
+        monkeypatch.setattr(last_good, "keep_running", self._repair("keep"))
+        monkeypatch.setattr(recover, "observe", self._observe)
+
+    def _repair(self, name):
+        async def repair(*_):
+            self.repairs.append(name)
+
+        return repair
+
+    async def _systemctl(self, argv, **_):
+        if argv[1] == "reset-failed":
+            self.repairs.append("units")
+        return Completed(0)
+
+    async def _observe(self, *_, **__):
+        return self.conditions[min(len(self.repairs), len(self.conditions) - 1)]
+
+    async def run(self, *conditions):
+        self.conditions = conditions
+        return await failure_of(recover.recover(self, RecoverOrder()))
+
+    async def plan(self, condition):
+        self.conditions = [condition]
+        _, (plan,) = await recover.look(RecoverOrder(), (NodePlan("n1"),), self.site)
+        return plan
+
+
+@pytest.fixture
+def work(monkeypatch):
+    return Recovery(monkeypatch)
+
+
+@pytest.mark.parametrize(
+    ("conditions", "repairs", "after"),
+    [
+        ([WELL], "", "well"),
+        ([OFF, WELL], "on", "well after: power-on"),
+        ([OFF, FAILED_UNIT], "on units", "running after: power-on, restart-units"),
+        ([UNHEALTHY, FAILED_UNIT], "reboot", "running after: reboot"),
+        ([STOPPED_SERVICE] * 3 + [WELL], "units reboot rollback", "well after: restart-units, reboot, rollback"),
+        ([STOPPED_BOOT, STOPPED_BOOT, WELL], "reset last-good", "well after: reboot, last-good"),
+        ([IN_INSTALLER, WELL], "disk", "well after: reboot"),
+        ([BROKEN_DEFAULT, WELL], "keep", "well after: last-good"),
+    ],
+)
+async def test_smallest_repairs_come_first_and_end_when_the_node_serves(work, conditions, repairs, after):
+    assert await work.run(*conditions) is None
+    assert (work.repairs, work.record.after) == (repairs.split(), after)
+
+
+@pytest.mark.parametrize(
+    ("conditions", "unplanned", "repairs", "reason"),
+    [
+        ([FAILED_UNIT], "", "units", "Units that do not run: backup"),
+        ([up("iam", has_lost_storage=True)], "see-last-good", "", "has lost a file system"),
+        ([SILENT], "", "reset", "does not answer"),
+        ([OFF, BROKEN_DEFAULT], "", "on keep", "default generation"),
+        ([down(waits_for_passphrase=True)], "unlock", "", "Enter it on its console"),
+        ([OFF], "see-power-on", "", "has not tried switching it on"),
+        ([STOPPED_BOOT], "see-last-good unlock", "reset", "no other generation can be tried"),
+    ],
+)
+async def test_failure_says_what_is_left(work, conditions, unplanned, repairs, reason):
+    work.unplanned = unplanned.split()
+    assert reason in (await work.run(*conditions)).message
+    assert work.repairs == repairs.split()
+
+
+@pytest.mark.parametrize(
+    ("first", "then"), [(UNHEALTHY, WELL), (UNHEALTHY, SILENT), (SILENT, UNHEALTHY), (SILENT, OFF), (OFF, WELL)]
+)
+async def test_node_that_has_changed_during_a_wait_is_not_restarted(work, monkeypatch, first, then):
+    answer(monkeypatch, recover, observe=[first, then])
+    await work.run()
+    assert work.acts == []
+
+
+@pytest.mark.parametrize(
+    ("condition", "life", "quiet", "waits", "repairs"),
+    [
+        (SILENT, Life.SILENT, [SILENCE], 1, ["reset"]),
+        (SILENT, Life.SILENT, [0, 10, 10, SILENCE], 2, ["reset"]),
+        (SILENT, Life.SILENT, [10], 2, []),
+        (SILENT, Life.DEAD, [10], 1, ["reset"]),
+        (SILENT, Life.ANSWERS, [SILENCE], 1, []),
+        (SILENT, Life.LOCKED, [SILENCE], 1, []),
+        (UNHEALTHY, Life.ANSWERS, [0], 0, ["reboot"]),
+    ],
+)
+async def test_reset_needs_a_whole_silence_or_a_dead_console(work, monkeypatch, condition, life, quiet, waits, repairs):
+    answer(monkeypatch, recover, wait_for_life=Signs(life), is_seen_down=life is Life.DEAD)
+    work.site.monitoring.quiet_for = in_turn(quiet)
+    await work.run(condition, WELL)
+    assert (recover.wait_for_life.call_count, work.repairs) == (waits, repairs)
+    assert work.site.monitoring.have_others_fallen_silent.called is (life is Life.SILENT)
+
+
+async def test_node_that_may_write_firmware_is_not_reset(work):
+    work.site.state.return_value = node("n1", may_write_firmware=True)
+    assert "writing firmware" in (await work.run(SILENT)).message
+
+
+async def test_node_that_a_person_switches_off_during_the_wait_stays_off(work, monkeypatch):
+    work.check_plan.side_effect = lambda: setattr(work, "interruptions", 1)
+    answer(monkeypatch, recover, is_off=("n1",))
+    assert "so it stays off" in (await work.run(SILENT)).message
+
+
+@pytest.mark.parametrize(
+    ("done", "condition", "repairs", "former_boot"),
+    [
+        ("reboot see-reboot", UNHEALTHY, ["rollback"], None),
+        ("read-boot reboot", SILENT, [], "first"),
+        ("read-boot", SILENT, ["reset"], ""),
+        ("reboot", SILENT, [], ""),
+        ("reboot", WELL, [], "first"),
+        ("read-boot reboot", IN_INSTALLER, [], "first"),
+        (last_good.FIRST_STEP, BROKEN_DEFAULT, ["last-good"], None),
+    ],
+)
+async def test_next_engine_finishes_a_repair_and_repeats_none(work, done, condition, repairs, former_boot):
+    work.earlier(*done.split())
+    await work.run(condition, WELL)
+    goal = recover.System.call_args
+    assert (work.repairs, goal and goal.kwargs["other_than"]) == (repairs, former_boot)
+
+
+async def test_repair_that_the_last_engine_has_skipped_does_not_count_as_tried(work):
+    work.earlier("see-power-on", result=StepResult.SKIPPED)
+    work.earlier("restart-units", "see-restart-units")
+    await work.run(WELL)
+    assert work.record.after == "well after: restart-units"
+
+
+async def test_interrupted_start_of_units_resets_nothing_once_all_run(work):
+    work.earlier("restart-units", result=None)
+    assert (await work.run(WELL), work.repairs) == (None, [])
+
+
+@pytest.mark.parametrize(
+    ("error", "id_"),
+    [
+        (NodeFailedError("refused", ""), "refused"),
+        (LeftOutError("x", ""), "x"),
+        (NodeFailedError("x", ""), "not-recovered"),
+    ],
+)
+async def test_rollback_ends_the_recovery_only_if_it_is_refused_or_not_undone(work, monkeypatch, error, id_):
+    answer(monkeypatch, recover, change_system=error)
+    assert (await work.run(UNHEALTHY)).id == id_
+
+
+@pytest.mark.parametrize(("stopped", "repairs"), [("a panic", ["reset", "last-good"]), ("", ["reset"])])
+async def test_older_generation_follows_only_a_boot_that_was_seen_to_stop(work, monkeypatch, stopped, repairs):
+    answer(monkeypatch, recover, wait_for_boot=NodeFailedError("timeout", ""), why_boot_stopped=stopped)
+    await work.run(SILENT)
+    assert work.repairs == repairs
+
+
+@pytest.mark.parametrize(
+    ("then", "seconds"),
+    [([WELL], 0), ([FAILED_UNIT], 10), ([UNHEALTHY], 90), ([FAILED_UNIT, STOPPED_SERVICE] * 30, 90)],
+)
+async def test_services_get_their_time_unless_the_same_units_stay_failed(work, monkeypatch, then, seconds):
+    work.unplanned = ("see-reboot", "see-rollback")
+    answer(monkeypatch, recover, observe=[STOPPED_SERVICE, STOPPED_SERVICE, *then])
+    began = time.monotonic()
+    await work.run()
+    assert round(time.monotonic() - began) == seconds
+
+
+async def test_cancel_ends_the_wait_for_services(work):
+    work.left = "cancelled"
+    with pytest.raises(NodeLeftError):
+        await work.run(STOPPED_SERVICE)
+
+
+@pytest.mark.parametrize(
+    ("condition", "is_skipped"),
+    [
+        (OFF, True),
+        (STOPPED_SERVICE, True),
+        (down(installer=Installer.SEEN, expected=Expected.RESCUE), True),
+        (STOPPED_BOOT, False),
+        (BROKEN_DEFAULT, False),
+    ],
+)
+async def test_drained_node_is_repaired_only_if_it_does_not_boot(work, monkeypatch, condition, is_skipped):
+    answer(monkeypatch, recover, was_drained=True)
+    assert ("on purpose" in (await work.plan(condition)).skipped) is is_skipped
+    await work.run(WELL)
+    assert "still drained" in work.record.message
+
+
+async def test_healthy_node_and_blank_machine_that_is_off_are_skipped(work):
+    assert "it is healthy" in (await work.plan(WELL)).skipped
+    work.site.state.return_value = node("n1", holds_system=False)
+    assert "no installed system" in (await work.plan(OFF)).skipped
+    assert not (await work.plan(SILENT)).skipped
+    assert "plasmatui provision n1" in (await work.run(SILENT)).message
+
+
+@pytest.mark.parametrize(
+    ("condition", "suggested", "names_generation", "names_card"),
+    [
+        (OFF, "switching it on", True, True),
+        (STOPPED_BOOT, "a boot", True, False),
+        (UNHEALTHY, "a boot", False, False),
+        (BROKEN_DEFAULT, "its default", False, False),
+        (IN_HOSTERS_RESCUE, "confirmed the host key", False, False),
+        (down(is_vouched_for=True), "nothing can be done", False, True),
+        (down(signs=LifeSigns(answers=True)), "nothing can be done", False, False),
+    ],
+)
+async def test_plan_names_only_what_may_follow(work, condition, suggested, names_generation, names_card):
+    notes = "\n".join((await work.plan(condition)).notes)
+    assert (suggested in notes, "older generation" in notes, "NEW CARD" in notes) == (
+        True,
+        names_generation,
+        names_card,
+    )
+
+
+async def test_plan_for_a_rented_server_needs_neither_console_nor_network_boot(work, monkeypatch):
+    answer(monkeypatch, hosters_rescue, applies_to=True)
+    assert "hoster's rescue system" in (await work.plan(SILENT)).notes[-1]

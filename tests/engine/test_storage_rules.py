@@ -1,0 +1,88 @@
+"""Which storage counts as missing, and what a list that cannot be read leaves as it was."""
+
+from dataclasses import replace
+
+import pytest
+
+from plasmatui.checks.filesystems import FILE_SYSTEMS
+from plasmatui.engine.health.missing import Comparison
+from plasmatui.engine.health.part_faults import NodeParts
+from plasmatui.model.command import Completed
+from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+from plasmatui.nix.mirrors import MD, ZFS, DiskNames
+from plasmatui.storage import mount_origin
+from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
+from plasmatui.storage.fstab import parse_fstab
+from plasmatui.storage.presence import Presence
+from tests.support.stepwork import answer
+
+EMPTY = Presence({}, (), {}, frozenset(), frozenset({"tank"}), False)
+HAD = Holdings(("/data",), {"md0": ("sda",)}, ("tank",))
+
+
+def having(fstab="", **fields):
+    return replace(EMPTY, fstab=tuple(parse_fstab(fstab)), **fields)
+
+
+def completed(reading, now, *faults, holdings=HAD, data_disks=None):
+    known = NodeParts(faults, holdings=holdings, boot_id="first")
+    return Comparison(known, now, "second", data_disks or {}, (), DiskNames("")).completed(reading)
+
+
+def test_unreadable_lists_change_nothing():
+    unreadable = Presence(None, None, None, None, None, False)
+    assert (expected_storage(unreadable, HAD), lost(HAD, unreadable)) == (HAD, {})
+    missing = PartFault("storage-missing", Part("/data", PartKind.FILE_SYSTEM, source=FILE_SYSTEMS), "")
+    full = PartFault("disk-full", Part("/", PartKind.FILE_SYSTEM, source=FILE_SYSTEMS), "")
+    array = PartFault("storage-missing", Part("md0", PartKind.ARRAY, source=MD), "")
+    assert completed(Reading(FILE_SYSTEMS), replace(EMPTY, fstab=None), missing, full, array).unknown == {"/data"}
+
+
+def test_array_is_missing_unless_it_has_only_got_another_number():
+    assert [each.part.name for each in completed(Reading(MD), EMPTY).faults] == ["md0"]
+    assert completed(Reading(MD), having(arrays={"md127": ()})).faults == ()
+    assert HAD.present_in(EMPTY) == Holdings()
+
+
+def test_what_no_boot_brings_up_is_not_expected():
+    now = having("usb/data /backup zfs noauto", pools=frozenset({"job"}))
+    assert (expected_storage(now, Holdings()), lost(Holdings(pools=("usb",)), now)) == (Holdings(), {})
+    assert units_of_optional_storage(Holdings(), now) == set()
+
+
+@pytest.mark.parametrize(
+    ("now", "holdings", "is_gone", "findings"),
+    [
+        (having("/dev/sdb /data xfs nofail"), Holdings(), False, ["storage-not-mounted"]),
+        (having("/dev/sdb /data xfs nofail", is_container=True), Holdings(), False, []),
+        (having("/dev/sdb /data xfs nofail"), Holdings(), True, ["storage-missing"]),
+        (having("/dev/sdb /data xfs nofail"), HAD, True, ["storage-missing"]),
+        (having("/dev/sdb /data xfs noauto"), HAD, True, []),
+    ],
+)
+def test_data_disk_that_is_not_mounted_is_at_most_one_fault(monkeypatch, now, holdings, is_gone, findings):
+    answer(monkeypatch, DiskNames, lacks=is_gone)
+    reading = completed(Reading(FILE_SYSTEMS), now, holdings=holdings, data_disks={"/data": "/dev/sdb"})
+    assert [each.finding for each in reading.faults] == findings
+
+
+@pytest.mark.parametrize(("only_faults", "well"), [(True, {"boot", "sda"}), (False, set())])
+def test_silence_of_zpool_ends_only_the_faults_of_pools_that_are_imported(only_faults, well):
+    parts = [Part(name, PartKind.ARRAY, source=ZFS) for name in ("boot", "tank")]
+    members = (("sda", "boot", ZFS), ("sdb", "tank", ZFS), ("sdc", "boot", MD))
+    parts += [Part(name, PartKind.DISK, group=group, source=source) for name, group, source in members]
+    faults = [PartFault("mirror-degraded", part, "") for part in parts]
+    assert completed(Reading(ZFS, only_faults=only_faults), having(pools=frozenset({"boot"})), *faults).well == well
+    assert completed(Reading(ZFS, only_faults=only_faults), having(pools=None), *faults).well == set()
+
+
+@pytest.mark.parametrize(
+    ("services", "finish", "begun", "by_hand"),
+    [(20, b"90", 499, {"/data"}), (20, b"0", 499, set()), (0, b"0", 500, set()), (20, None, 499, {"/data"})],
+)
+async def test_late_mount_is_the_boots_own_only_while_that_runs(monkeypatch, services, finish, begun, by_hand):
+    target = f"Id=multi-user.target\nActiveEnterTimestampMonotonic={services}"
+    mount = f"Where=/data\nInactiveExitTimestampMonotonic={begun}\nActiveEnterTimestampMonotonic=500"
+    shown = Completed(0, f"{target}\n\n{mount}".encode())
+    answer(monkeypatch, mount_origin, ask_apart=(shown, finish and Completed(0, finish), None, None))
+    assert await mount_origin.ask_mounted_by_hand(None, {"/data": "/dev/sdb"}) == by_hand

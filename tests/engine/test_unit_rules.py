@@ -1,0 +1,113 @@
+"""Which readings of a unit are a warning, and which raise an alert."""
+
+import pytest
+
+from plasmatui.engine.health.failed_units import UnitHistory
+from plasmatui.engine.health.part_faults import NodeParts, with_reading
+from plasmatui.model.command import Completed
+from plasmatui.model.parts import Part, PartFault, PartKind
+from plasmatui.remote import unit_endings
+from plasmatui.remote.unit_endings import Endings
+from plasmatui.remote.units import Unit, Units
+from tests.support.stepwork import answer
+
+WARNING, ALERT = "unit-warning", "unit-failed"
+ALERTED = PartFault(ALERT, Part("job", PartKind.UNIT, source="units"), "")
+
+
+def job(restarts=0, active="active", sub="", result="success", **units):
+    unit = Unit(active, sub, result, restarts, id="job")
+    return Units(failed=("job",) * (active == "failed"), loaded={"job": unit, "alias": unit}, **units)
+
+
+FAILED = job(active="failed", result="timeout")
+
+
+class Node:
+    def __init__(self, *faults, **fields):
+        self.history, self.known = UnitHistory(), NodeParts(faults, **fields)
+
+    def read(self, second, units, ending=Endings, *, ignored=()):
+        """Return the finding after a reading. `ending` makes the journal's answer from the number of restarts."""
+        endings = {name: ending(count) for name, count in self.history.new_restarts(units).items()}
+        self.reading = self.history.judge(units, endings, self.known, 1000.0 + second, ignored=ignored, explained=())
+        self.known = with_reading(self.known, self.reading, 0.0)
+        return " ".join(fault.finding for fault in self.known.faults)
+
+
+@pytest.mark.parametrize(
+    "readings",
+    [
+        [(0, FAILED, WARNING, 60), (100, FAILED, WARNING, 20), (120, FAILED, ALERT, None), (130, job(), "", None)],
+        [(0, job(), "", None), (60, job(3), WARNING, 60), (120, job(4), WARNING, 60), (180, job(5), ALERT, None)],
+        [(0, job(), "", None), (60, job(3), WARNING, 60), (200, job(3), WARNING, 60), (660, job(3), "", None)],
+        [(0, job(), "", None), (60, job(3), WARNING, 60), (70, job(3, "inactive"), "", None)],
+        [(0, job(50), "", 60), (60, job(50), "", None), (90, job(51), "", 60), (300, job(52), "", None)],
+        [(0, FAILED, WARNING, 60), (100, job(1, "activating", "auto-restart", "signal"), WARNING, 20)],
+    ],
+)
+def test_trouble_raises_an_alert_once_it_has_outlasted_the_grace(readings):
+    node = Node()
+    for second, units, finding, recheck in readings:
+        assert (node.read(second, units), node.history.recheck) == (finding, recheck), second
+
+
+def test_good_run_ends_a_series_of_crashes():
+    node = Node()
+    assert [node.read(0, job()), node.read(60, job(3))] == ["", WARNING]
+    assert node.known.faults[0].text == "job crashes, and systemd restarts it"
+    assert (node.read(70, job(4), lambda _: Endings(has_good_run=True)), node.history.recheck) == ("", None)
+
+
+def test_restarts_without_a_journal_stay_a_warning():
+    node = Node()
+    found = [node.read(second, job(second), lambda _: Endings()) for second in (0, 60, 600)]
+    assert (found, node.history.recheck) == (["", WARNING, WARNING], None)
+    assert "journal does not show" in node.known.faults[0].text
+
+
+@pytest.mark.parametrize(
+    ("units", "stays"),
+    [
+        (FAILED, True),
+        (job(9), True),
+        (job(active="activating"), True),
+        (job(active="inactive", booting=True), True),
+        (job(booting=True), False),
+        (job(active="inactive"), False),
+        (job(active="activating", sub="auto-restart"), False),
+    ],
+)
+def test_alert_of_an_earlier_engine_ends_only_with_a_recovery(units, stays):
+    assert Node(ALERTED).read(0, units) == ALERT * stays
+
+
+def test_ignored_unit_is_neither_a_fault_nor_well():
+    node = Node(ALERTED, PartFault("disk-full", Part("/", PartKind.FILE_SYSTEM, source="df"), ""))
+    assert (node.read(0, FAILED, ignored=("job",)), node.reading.well) == ("disk-full", set())
+
+
+def test_unit_that_had_failed_before_the_upgrade_only_warns():
+    node = Node(inherited_units=("job",))
+    assert [node.read(0, FAILED), node.read(600, FAILED)] == [WARNING, WARNING]
+    assert node.known.faults[0].text.startswith("job has failed (timeout); it did so before")
+
+
+def test_unit_with_two_names_is_restarted_once():
+    assert unit_endings.restarts_since({}, job(2)) == {"job": 2}
+
+
+@pytest.mark.parametrize(
+    ("restarts", "stty", "counts"),
+    [
+        (3, Completed(1, err=b"Input/output error"), False),
+        (3, Completed(0), True),
+        (3, Completed(127, err=b"No such file"), True),
+        (0, Completed(1, err=b"Input/output error"), True),
+    ],
+)
+async def test_getty_is_excused_only_if_its_port_is_seen_to_be_missing(monkeypatch, restarts, stty, counts):
+    name = "serial-getty@ttyS0.service"
+    answer(monkeypatch, unit_endings, ask_apart=(stty,))
+    units = Units(failed=(name,) if restarts else (), loaded={name: Unit("active", restarts=restarts)})
+    assert await unit_endings.without_idle_gettys(None, units) == (units if counts else Units())

@@ -1,0 +1,143 @@
+"""A `NodeWork` without guards, journal and machines, for tests of what an operation decides between its steps."""
+
+import contextlib
+import inspect
+import time
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, MagicMock, Mock
+
+from msgspec.structs import replace
+
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.step import StepRecord
+from plasmatui.model.words import OperationState, StepResult
+from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
+from plasmatui.operations.runner.history import History
+from tests.support.states import node
+
+
+def answer(monkeypatch, module, **results):
+    """Let functions of a module return or raise a result. A list has one for each call, and repeats its last."""
+    for name, result in results.items():
+        replaced, call = getattr(module, name), in_turn(result)
+        is_async = inspect.iscoroutinefunction(getattr(replaced, "side_effect", replaced))
+        monkeypatch.setattr(module, name, Mock(side_effect=_as_coroutine(call) if is_async else call))
+
+
+def _as_coroutine(call):
+    async def awaited(*_, **__):
+        return call()
+
+    return awaited
+
+
+def in_turn(result):
+    left = list(result) if isinstance(result, list) else [result]
+
+    def call(*_, **__):
+        found = left.pop(0) if len(left) > 1 else left[0]
+        if isinstance(found, Exception):
+            raise found
+        return found
+
+    return call
+
+
+async def failure_of(step):
+    """Return the error with which a node fails, or None."""
+    try:
+        await step
+    except NodeFailedError as error:
+        return error
+    return None
+
+
+class StepWork:
+    """The work on n1.
+
+    Attributes:
+        acts: the steps of this run that have changed the machine.
+        unplanned: the steps that its plan lacks.
+        answers: what a person says to the next questions.
+    """
+
+    node, mark, left, interruptions = "n1", "mark", "", 0
+    committed = is_cancelled = False
+    unlimited = uncancelled = contextlib.nullcontext
+
+    def __init__(self):
+        self.record = NodeRecord("n1", OperationState.RUNNING)
+        self.acts, self.lines, self.questions, self.answers, self.unplanned = [], [], [], [], set()
+        self._prior, self._values, self._why_not = {}, {}, None
+        self.history = History(self._prior, lambda: self.record.steps)
+        self.site, self.turns, self.bmc = MagicMock(), Mock(), AsyncMock()
+        self.site.state.return_value = node("n1")
+        self.site.machines.unusable.return_value = None
+        self.site.monitoring.have_others_fallen_silent = AsyncMock(return_value=False)
+        self.progress, self.amend, self.done_before, self.check_plan = Mock(), Mock(), Mock(), AsyncMock()
+        self.log = self.lines.append
+
+    def earlier(self, *ids, result=StepResult.DONE):
+        """Let an earlier engine have run these steps."""
+        self._prior.update({id_: StepRecord(id_, "", "", time.time(), result=result) for id_ in ids})
+
+    @property
+    def whole(self):
+        return SimpleNamespace(steps=(*self._prior.values(), *self.record.steps))
+
+    def update(self, **fields):
+        self.record = replace(self.record, **fields)
+
+    def _note(self, id_, result):
+        assert self.is_planned(id_), id_
+        self.update(steps=(*self.record.steps, StepRecord(id_, "", "", time.time(), result=result)))
+        assert len(self.record.steps) < 100, "the steps do not end"
+
+    async def look(self, id_, do):
+        self._note(id_, StepResult.DONE)
+        return await do()
+
+    async def remember(self, id_, do, _):
+        return self._values[id_] if id_ in self._values else await self.look(id_, do)
+
+    async def act(self, id_, do, **_):
+        if self.history.was_done(id_):
+            return
+        why_not, self._why_not = self._why_not, None
+        if why_not is not None and (why := await why_not()):
+            raise NotNeededError(why)
+        self.acts.append(id_)
+        await self.look(id_, do)
+
+    @contextlib.contextmanager
+    def provided(self, why_not):
+        """The evidence has always expired before the next act."""
+        self._why_not = why_not
+        yield
+        self._why_not = None
+
+    async def ask(self, question, answers):
+        self.questions.append(question)
+        assert self.answers[0] in answers
+        return self.answers.pop(0)
+
+    def skip(self, id_, _):
+        self._note(id_, StepResult.SKIPPED)
+
+    def is_planned(self, id_):
+        return id_ not in self.unplanned
+
+    def keep(self, id_, value, **_):
+        self._values[id_] = value
+
+    def recall(self, id_, _):
+        return self._values.get(id_)
+
+    def commit(self):
+        self.committed = True
+
+    def uncommit(self):
+        self.committed = False
+
+    def controller(self):
+        return self.bmc
