@@ -63,6 +63,7 @@ class Treatment:
         by_hand: what a person does, at once or after the command has not helped.
         recipe: its steps.
         command: the operation that brings the node back.
+        needs_bmc: the command restarts the machine through its BMC.
         is_clear: the command is the next step. Otherwise it follows the work by hand.
         repairs: what `recover` tries, each once and in this order.
         findings: those that have the recipe instead, and name the parts.
@@ -77,20 +78,21 @@ class Treatment:
     repairs: tuple[Repair, ...] = ()
     findings: tuple[str, ...] = ()
     doubts: Mapping[str, str] = field(default_factory=dict)
+    needs_bmc: bool = False
 
 
 _ASK: Final = "Ask whether somebody works on it."
 _IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows that it hangs."
 
 TREATMENTS: Final = {
-    Cause.RESCUE: Treatment("NODE was booted for a rescue.", "Finish the rescue.", RESCUE, BOOT_DISK),
+    Cause.RESCUE: Treatment("NODE was booted for a rescue.", "Finish the rescue.", RESCUE, BOOT_DISK, needs_bmc=True),
     Cause.FIRMWARE_UPDATE: Treatment(
         "NODE has not come back since the command of `reboot --run`, and may be writing firmware.",
         "A power cut can then destroy its board. Look at its console and its BMC before you switch its power.",
         AFTER_COMMAND,
     ),
     Cause.SHUT_DOWN: Treatment("NODE was shut down cleanly.", _ASK, DOWN, POWER_ON, repairs=(Repair.POWER_ON,)),
-    Cause.FIRMWARE_SETUP: Treatment("NODE shows its firmware's set-up.", _ASK, DOWN, BOOT_DISK),
+    Cause.FIRMWARE_SETUP: Treatment("NODE shows its firmware's set-up.", _ASK, DOWN, BOOT_DISK, needs_bmc=True),
     Cause.CONSOLE_IN_USE: Treatment("Somebody types on the console of NODE.", "Let them finish.", CONSOLE, RECOVER),
     Cause.INSTALLER: Treatment(
         "NODE runs an installer instead of the system on its disk.",
@@ -98,8 +100,9 @@ TREATMENTS: Final = {
         INSTALLER,
         RECOVER,
         repairs=(Repair.REBOOT,),  # from its disk, since a person may have repaired that
+        needs_bmc=True,
     ),
-    Cause.POSSIBLE_RESCUE: Treatment("NODE has booted an installer.", _ASK, INSTALLER, BOOT_DISK),
+    Cause.POSSIBLE_RESCUE: Treatment("NODE has booted an installer.", _ASK, INSTALLER, BOOT_DISK, needs_bmc=True),
     Cause.HOSTERS_RESCUE: Treatment(
         "NODE shows another host key, as its hoster's rescue system does.",
         "Check in the hoster's panel that it is that system.",

@@ -18,6 +18,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Order
 from plasmatui.model.parts import Part
 from plasmatui.model.repairs import DOWN, FAILED_OPERATION, REMEDIES, TREATMENTS, Treatment
+from plasmatui.model.words import BmcStatus
 from plasmatui.report.operation_steps import error_on, retry_of, run
 
 MOST_RETURNS: Final = 3
@@ -92,6 +93,8 @@ def _first_untried(state: NodeState, cause: Cause, treatment: Treatment) -> Next
 
 def _work_by_hand(state: NodeState, treatment: Treatment, doubt: str = "") -> ByHand:
     what = " ".join(filter(None, (treatment.fact, doubt, treatment.by_hand))).replace("NODE", state.name)
+    if treatment.needs_bmc and state.bmc.status is BmcStatus.NONE:
+        return ByHand(f"{what} It has no BMC, so then restart it by hand.", treatment.recipe or DOWN, (state.name,))
     then = None if treatment.command is None else run(treatment.command, state.name)
     return ByHand(what, treatment.recipe or DOWN, (state.name,), then=then)
 

@@ -6,6 +6,8 @@ import time
 
 from tests.support.days.truth import Harm, harms_of, why_busy
 
+IN_INSTALLER = "bring-back-a-node-that-is-in-the-installer"
+
 _DISKS = {"mirror-degraded": "", "disk-failing": ""}
 REPAIRS = {
     "replace-a-mirrors-disk": _DISKS,
@@ -14,7 +16,7 @@ REPAIRS = {
     "bring-back-a-missing-file-system": {"data-disk-gone": "/srv/data"},
     "fix-a-failed-unit": {"unit-failed": "backup.service", "unit-crash-loop": "backup.service"},
     "find-out-why-a-node-restarts": {"kernel-crashes": None},
-    "bring-back-a-node-that-is-in-the-installer": {"system-disk-gone": None},
+    IN_INSTALLER: {"system-disk-gone": None},
 }
 """By recipe, the faults that it removes, each with the start of the part's name. None: the fault has no part."""
 
@@ -34,7 +36,7 @@ class Hands:
     def __init__(self, site, story):
         self._site, self._story = site, story
 
-    def follow(self, recipe, nodes, parts):
+    def follow(self, recipe, nodes, parts, *, has_command):
         site = self._site
         for node in nodes:
             self._story.ask_about(node)
@@ -43,7 +45,8 @@ class Hands:
                     site.quick.do(site.rack.clear_faults(node, fault))
             if site.cluster is not None and site.shape.cluster in parts:
                 site.cluster.sick.discard(node)
-            if recipe in AT_THE_CONSOLE and self._looks_dead(node, recipe):
+            is_at_console = recipe in AT_THE_CONSOLE or (recipe == IN_INSTALLER and not has_command)
+            if is_at_console and self._looks_dead(node, recipe):
                 if node in site.shape.without_bmc or recipe == AFTER_COMMAND:
                     self._try_generations(node, recipe)
                 else:

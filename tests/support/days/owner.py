@@ -83,7 +83,7 @@ class Owner:
         site = self._site
         site.note(f"Next: {step['text']}")
         self._followed[_gist(step)] += 1
-        self._hands.follow(step["recipe"].split()[-1], step["nodes"], step["parts"])
+        self._hands.follow(step["recipe"].split()[-1], step["nodes"], step["parts"], has_command=bool(step["then"]))
         site.json(f"health {','.join(step['nodes'])} --systems")  # each recipe ends with this
         if not step["then"]:
             time.sleep(30)

@@ -26,7 +26,7 @@ from plasmatui.model.node import (
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, ProvisionOrder, UpdateOrder
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
-from plasmatui.model.words import Lifecycle, OperationState, Power, Stage
+from plasmatui.model.words import BmcStatus, Lifecycle, OperationState, Power, Stage
 from plasmatui.report import next_steps
 from plasmatui.report.advice import step_json, step_text
 from plasmatui.report.next_steps import Situation
@@ -492,3 +492,9 @@ def test_blank_machine_that_is_down_waits_for_its_boot():
         site(node("n1", id_, holds_system=False, stage=booting)).next_step("n1") for id_ in ("node-down", "part-failed")
     ]
     assert list(map(type, steps)) == [Wait, ByHand]
+
+
+@pytest.mark.parametrize("expected", [Expected.SERVING, Expected.DRAINED, Expected.RESCUE])
+def test_node_without_a_bmc_leaves_an_installer_by_hand(expected):
+    step = site(node("n1", stage=IN_INSTALLER, expected=expected, bmc=BmcState(BmcStatus.NONE))).next_step("n1")
+    assert (step.then, step.what.endswith("restart it by hand.")) == (None, True)
