@@ -167,6 +167,7 @@ class BootTimeline(msgspec.Struct, frozen=True):
         reached: the last stage that succeeded, or None.
         outcome: "installer-up", "healthy", "stopped" or "running".
         halted: its last sign is a panic or an emergency shell, whichever finding names the cause.
+        resets_itself: its system had run for a while, and has announced a reboot after its panic.
         nothing_boots: its last sign is that the firmware found nothing to boot.
         passphrase_prompt: the question for a disk's passphrase, until the console shows that the boot went on.
         programs_seen: the console has shown output of the initrd or the system, so it would show their prompts too.
@@ -191,6 +192,7 @@ class BootTimeline(msgspec.Struct, frozen=True):
     programs_seen: bool = False
     dead_end: bool = False
     network_error: Finding | None = None
+    resets_itself: bool = False
 
     @property
     def error(self) -> Finding | None:

@@ -57,9 +57,15 @@ def end_of_boot(state: NodeState, now: float) -> float:
     if stage.outcome != "stopped" or not state.holds_system:
         return 0.0
     panic = state.finding("kernel-panic")
-    after_panic = 0.0 if panic is None else end_of_wait(panic.since, RESET_AFTER_PANIC, now)
+    restart = BOOT if stage.resets_itself else RESET_AFTER_PANIC
+    after_panic = 0.0 if panic is None else end_of_wait(panic.since, restart, now)
     after_network = end_of_wait(stage.since, NETWORK_ATTEMPT, now) if state.may_go_on_to_disk else 0.0
     return max(after_panic, after_network)
+
+
+def restarts_after_crash(state: NodeState, now: float) -> bool:
+    """Whether a node whose console ends with a panic may be in its self-test, which can be silent for minutes."""
+    return state.stage is not None and state.stage.resets_itself and bool(end_of_boot(state, now))
 
 
 def failed_services(state: NodeState) -> set[str]:

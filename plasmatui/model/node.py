@@ -124,7 +124,7 @@ class StageState(msgspec.Struct, frozen=True):
         begin: Unix seconds when the boot began, 0 if not known.
         whole: usual duration in seconds of whole boots of such machines, None if none is known.
         bytes, total: of the current transfer, None if not known.
-        nothing_boots: as in `BootTimeline`.
+        nothing_boots, resets_itself: as in `BootTimeline`.
         has_passed_error: its error is that of a network attempt, after which the disk's boot loader has started.
     """
 
@@ -140,6 +140,7 @@ class StageState(msgspec.Struct, frozen=True):
     total: int | None = None
     nothing_boots: bool = False
     has_passed_error: bool = False
+    resets_itself: bool = False
 
 
 class NodeLock(msgspec.Struct, frozen=True):

@@ -33,12 +33,28 @@ _LAST_RESORT: Final = re.compile(r"^(?:grub(?: rescue)?|Shell)>|(?i:system halte
 
 _GOES_ON: Final = frozenset(SignalKind) - LOGS - {K.NO_BOOT_DEVICE, K.FIRMWARE, K.CONSOLE_WAITS}
 
+_HAS_RUN: Final = 30.0
+"""Seconds after its login prompt from which a panic is the crash of a running system, and no failure of its boot."""
+
 
 def is_halted(case: Case) -> bool:
     """Whether a panic or an emergency shell is the last sign of the boot."""
     halt = case.after(K.PANIC, K.EMERGENCY)
     targets = [mark.last_order for mark in case.reading.facts.find(K.SYSTEMD) if mark.last.text in _NOT_IN_EMERGENCY]
     return halt > max([case.after(K.STAGE2, K.LOGIN, K.SSH_UP, K.RECOVERED), *targets])
+
+
+def resets_itself(case: Case) -> bool:
+    """See `BootTimeline.resets_itself`. A system that fails in its boot would only do so again."""
+    facts = case.reading.facts
+    panics = facts.find(K.PANIC)
+    if not panics or case.after(K.REBOOT) < panics[0].first_order:
+        return False
+    if not facts.has(K.FIRMWARE, K.KERNEL, K.INITRD):  # it was found running
+        return True
+    crashed_at = panics[0].first.wall or 0.0
+    logins = (mark.first.wall for mark in facts.find(K.LOGIN, K.SSH_UP, K.BOOT_ID))
+    return any(at is not None and crashed_at - at >= _HAS_RUN for at in logins)
 
 
 def nothing_boots(case: Case) -> bool:

@@ -12,7 +12,7 @@ from plasmatui.model.facts import Identity as IdentityReading
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.boots import is_late, is_old_panic, starts_boot
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
-from plasmatui.watch.dead_end import is_dead_end, is_halted, nothing_boots
+from plasmatui.watch.dead_end import is_dead_end, is_halted, nothing_boots, resets_itself
 from plasmatui.watch.facts import BootFacts
 from plasmatui.watch.identity import Identity, NodeIdentity
 from plasmatui.watch.rules.diagnosis import Case, diagnose
@@ -270,6 +270,7 @@ class Correlator:
             outcome=_outcome(case, findings_stop=any(f.severity is Severity.ERROR for f in findings), at_end=at_end),
             stages=spans_of(reading, self._usual),
             halted=is_halted(case),
+            resets_itself=resets_itself(case),
             findings=findings,
             nothing_boots=nothing_boots(case),
             passphrase_prompt=prompt,

@@ -103,7 +103,8 @@ def test_cluster_gets_time_to_see_a_node_that_has_just_booted(ago, findings, is_
 )
 async def test_silence_does_not_show_that_a_node_is_down(fields, outcome, ago, has_crashed_before, is_down):
     boot = SimpleNamespace(outcome=outcome, dead_end=outcome == "stopped", begin=time.time() - ago)
-    boots = Mock(current=lambda _: boot, timelines=AsyncMock(return_value=(boot, Mock(halted=has_crashed_before))))
+    earlier = Mock(halted=has_crashed_before, resets_itself=False)
+    boots = Mock(current=lambda _: boot, timelines=AsyncMock(return_value=(boot, earlier)))
     assert await is_seen_down("n1", Mock(state=lambda _: node("n1", "node-down", **fields), boots=boots)) is is_down
 
 
@@ -129,3 +130,14 @@ def test_login_and_power_count_for_more_than_older_signs(evidence, cause):
 def test_drained_voter_does_not_vote_and_a_machine_that_is_off_does_not_boot():
     assert not may_vote(node("n1", lifecycle=Lifecycle.DRAINED), ())
     assert evidence_of(node("n1", power=OFF, stage=BOOTING), (), NOW).boot is not Boot.RUNNING
+
+
+async def test_node_that_restarts_after_the_crash_of_a_running_system_is_not_seen_down():
+    crashed = Mock(dead_end=True, halted=True, resets_itself=True)
+    following = Mock(dead_end=False, outcome="running", begin=time.time())
+    site = Mock(**{"boots.timelines": AsyncMock(return_value=(following, crashed))})
+    for boot, ago, is_down in ((crashed, 300, False), (crashed, 1000, True), (following, 1000, False)):
+        panic = finding("kernel-panic", since=time.time() - ago)
+        site.state.return_value = node("n1", panic, stage=replace(STOPPED, resets_itself=True))
+        site.boots.current.return_value = boot
+        assert await is_seen_down("n1", site) is is_down

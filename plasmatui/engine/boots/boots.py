@@ -439,7 +439,12 @@ class BootWatch:
         since = span.begin if span.begin is not None else boot.begin or 0.0
         stage = StageState(span.stage, since, span.percent, span.usual, span.state, boot.outcome, boot.begin or 0.0)
         if boot.outcome != "running":
-            return replace(stage, nothing_boots=boot.nothing_boots, has_passed_error=_has_passed_error(boot))
+            return replace(
+                stage,
+                nothing_boots=boot.nothing_boots,
+                has_passed_error=_has_passed_error(boot),
+                resets_itself=boot.resets_itself,
+            )
         total = span.total or self.usual.size(boot.node, span.stage)
         seen = span.bytes or (int(total * span.percent / 100) if total and span.percent is not None else None)
         return replace(stage, whole=self.usual.whole(boot), bytes=seen, total=total if seen is not None else None)

@@ -15,7 +15,7 @@ from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
 from plasmatui.model.diagnosis import Boot, Cause, Evidence, Installer, diagnose
-from plasmatui.model.evidence import evidence_of, failed_workloads
+from plasmatui.model.evidence import evidence_of, failed_workloads, restarts_after_crash
 from plasmatui.model.expected import Expected
 from plasmatui.model.health import IN_INSTALLER, UNIT_FAILED, is_no_member
 from plasmatui.model.judgement import Fault, judge
@@ -133,6 +133,8 @@ async def observe(node: str, site: Site, *, with_storage: bool = True) -> Condit
         _power(node, site), _units(node, site), _services(node, site), groups_now(site)
     )
     missed, is_removed = _missed(groups, node, groups_of(node, site))
+    # A cluster that does not answer takes a minute, so it is asked before the signs of life and the boot are read.
+    is_vouched_for = bool(ssh) and await _is_seen_working(node, site, groups)
     signs = Signs(Life.ANSWERS)
     if ssh and not site.state(node).in_rescue:
         signs = await signs_of(node, site)
@@ -159,7 +161,7 @@ async def observe(node: str, site: Site, *, with_storage: bool = True) -> Condit
         keeps_restarting=False,  # no reason to leave it down
         waits_for_passphrase=signs.life is Life.PASSPHRASE,
         accepts_login=not ssh,
-        is_vouched_for=bool(ssh) and await _is_seen_working(node, site, groups),
+        is_vouched_for=is_vouched_for,
         default_is_broken=not ssh and await _default_is_broken(node, site),
         was_removed_from_raft=is_removed,
         lacks_voters=bool(voters) and not stopped,
@@ -251,6 +253,8 @@ def why_boot_stopped(node: str, site: Site) -> str:
     """Return where and why the node's last boot has stopped, or ""."""
     boot = site.boots.current(node)
     if boot is None or not (boot.outcome == "stopped" or boot.dead_end):
+        return ""
+    if restarts_after_crash(site.state(node), time.time()):
         return ""
     cause = boot.findings[0].cause if boot.findings else "nothing says why"
     return f"stopped after {boot.reached or 'the beginning'}: {cause}"

@@ -12,6 +12,7 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.command import CommandError
+from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Power, PowerAction
 from plasmatui.operations.members.passphrase import wait_for_system
@@ -84,6 +85,8 @@ async def signs_of(node: str, site: Site) -> Signs:
     boot = site.boots.current(node)
     if (boot is not None and boot.passphrase_prompt) or await is_in_initrd(node, site):
         return Signs(Life.PASSPHRASE, "it waits for the passphrase of its disk")
+    if restarts_after_crash(site.state(node), time.time()):
+        return Signs(Life.SILENT, "it restarts after a kernel panic", is_refused)
     if boot is not None and boot.dead_end and boot.findings:
         return Signs(Life.DEAD, (boot.error or boot.findings[0]).cause)
     return Signs(Life.SILENT, "neither SSH nor a service answers", is_refused)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from typing import Final
 
+from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.words import Power
 from plasmatui.operations.runner.site import Site
 
@@ -18,7 +19,7 @@ async def is_seen_down(node: str, site: Site) -> bool:
     if state.power.value is Power.OFF or state.runs_installer:
         return True
     boot = site.boots.current(node)
-    if boot is None:
+    if boot is None or restarts_after_crash(state, time.time()):
         return False
     if boot.dead_end:
         return True
@@ -27,4 +28,4 @@ async def is_seen_down(node: str, site: Site) -> bool:
         return False
     # A system that resets after each panic is in its firmware most of the time.
     earlier = (await site.boots.timelines(node, 2))[1:]
-    return any(each.halted for each in earlier)
+    return any(each.halted and not each.resets_itself for each in earlier)

@@ -82,3 +82,22 @@ def test_initrd_that_is_larger_than_the_memory_is_not_called_empty(sent):
     )
     request = told(SignalKind.HTTP_REQUEST, file="/initrd", status=200, bytes=sent, ipxe=True)
     assert boot_of(console, after=[request]).error.id == "out-of-memory"
+
+
+PANIC = "[  158.079078] Kernel panic - not syncing: Fatal exception in interrupt\n"
+REBOOTS = "[  158.081000] Rebooting in 30 seconds..\n"
+
+
+@pytest.mark.parametrize(
+    ("earlier", "seconds", "end", "expected"),
+    [
+        ("", 60, PANIC + REBOOTS, True),
+        (START + "n1 login: \n", 60, PANIC + REBOOTS, True),
+        (START + "n1 login: \n", 60, PANIC, False),
+        (START + "n1 login: \n", 5, PANIC + REBOOTS, False),
+        (START, 60, PANIC + REBOOTS, False),
+    ],
+)
+def test_only_a_system_that_has_run_is_expected_back_after_its_panic(earlier, seconds, end, expected):
+    before = ConsoleReader("n1", "console").feed(earlier.replace("\n", "\r\n").encode(), 1000.0 - seconds)
+    assert boot_of(end, before=before).resets_itself is expected
