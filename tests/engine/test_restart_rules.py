@@ -52,6 +52,7 @@ async def test_rollback_spares_a_node_in_an_outage_and_one_whose_boot_still_prin
         (Life.SILENT, [Power.OFF], None, False, True),
         (Life.SILENT, [Power.ON, Power.ON], Life.SILENT, True, True),
         (Life.SILENT, [Power.ON, Power.ON], Life.ANSWERS, True, False),
+        (Life.RUNS, [Power.ON, Power.ON], Life.RUNS, True, False),
         (Life.RUNS, [Power.ON, Power.OFF], Life.RUNS, True, True),
     ],
 )

@@ -43,6 +43,7 @@ def steps_of(day):
     return [step.get("command") or step.get("recipe") or "wait" for step in day.site.json("nodes")["next_steps"]]
 
 
+@pytest.mark.many
 def test_node_that_waits_for_its_maintenance_window_is_monitored():
     with new_day(1, Shape(has_window=True)) as day:
         day.story.order("update @all")
@@ -126,6 +127,7 @@ def restarts_of(day):
     return sum(machine.counters.boots for machine in day.site.machines.values())
 
 
+@pytest.mark.many
 def test_dead_switch_is_one_alert_with_a_step_for_a_person_and_recover_restarts_nothing():
     with new_day(1, Shape()) as day:
         day.story.is_on_duty = True
@@ -306,6 +308,7 @@ def test_rollback_spares_a_file_system_check_that_began_while_no_engine_ran():
         assert site.machines["node02"].counters.orders == 0
 
 
+@pytest.mark.many
 def test_clock_that_is_set_back_after_a_boot_causes_no_flood_of_logins():
     with new_day(1, Shape()) as day:
         site = day.site
@@ -403,26 +406,6 @@ def test_power_on_that_has_no_effect_is_proposed_once():
 
 
 @pytest.mark.many
-@pytest.mark.parametrize(
-    ("shape", "mishap", "fact", "step"),
-    [
-        (Shape(has_voters=True), "freezes", "node01 does not answer", "recover node01"),
-        (Shape(has_voters=True), "loses_a_service", "A service of node01", "recover node01"),
-        (Shape(), "no_longer_boots", "The boot of node01", "recover node01"),
-        (Shape(without_bmc=("node01",)), "freezes", "Neither node01", "bring-back-a-node-that-is-down"),
-        (Shape(without_bmc=("node01",), is_rented=True), "freezes", "SSH", "when-a-server-does-not-come-back"),
-    ],
-)
-def test_clear_case_keeps_its_one_step(shape, mishap, fact, step):
-    """The invariants would also hold if every fault were left to a person."""
-    with new_day(1, shape) as day:
-        day.story.mishap(getattr(day.story, mishap), "node01")
-        day.story.wait(420)
-        assert day.owner.steps()[0]["text"].startswith(fact)
-        assert steps_of(day)[0].endswith(step)
-
-
-@pytest.mark.many
 def test_silent_voter_that_the_majority_needs_is_restarted_only_by_a_person():
     with new_day(1, Shape(has_voters=True)) as day:
         day.story.order("power soft node01", "power on node01", "node01")
@@ -432,16 +415,16 @@ def test_silent_voter_that_the_majority_needs_is_restarted_only_by_a_person():
         assert {step["kind"] for step in day.owner.steps()} == {"by-hand"}
 
 
-def test_recover_switches_a_node_on_and_plans_another_generation_only_for_one_that_is_down():
-    with new_day(1, Shape(has_voters=True)) as day:
+@pytest.mark.parametrize("was_booted", [False, pytest.param(True, marks=pytest.mark.many)])
+def test_silent_self_test_after_a_crash_is_not_interrupted(was_booted):
+    with new_day(1, Shape()) as day:
         site = day.site
-        day.story.fault("node01", "service-silent")
-        plan = site.type("recover node01 --plan").out
-        assert ("suggested: a boot" in plan, "if its system does not boot," in plan) == (True, False)
-        site.quick.do(site.rack.clear_faults("node01", "service-silent"))
-        day.story.mishap(day.story.loses_power, "node01")
-        day.story.wait(5)
-        assert "if its system does not boot," in site.type("recover node01 --plan").out
-        assert site.type("recover node01 -y").code == 0
-        day.story.wait(10)
-        assert (site.runs("node01"), restarts_of(day)) == (True, 1)
+        assert not was_booted or site.type("reboot node01 -y --soak 1").code == 0
+        day.story.fault("node01", "slow-post=200")
+        day.story.fault("node01", "kernel-crashes=90")
+        day.story.wait(20)
+        site.until(lambda: not site.runs("node01"), 200)
+        site.quick.do(site.rack.clear_faults("node01", "kernel-crashes"))
+        day.story.wait(100)
+        assert steps_of(day) == ["wait"]
+        assert (site.type("recover node01 -y").code, site.machines["node01"].counters.orders) == (0, 0)

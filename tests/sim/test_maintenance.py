@@ -74,6 +74,7 @@ def next_step(rack, node):
     return rack.cli("nodes", node, "--json").json()["nodes"][node]["next_step"]
 
 
+@pytest.mark.many
 def test_only_nodes_that_ask_for_it_after_the_command_reboot(rack):
     system_of(rack, "node02").files.put("/root/old", b"")
     command = f"""{COUNT}; echo '$HOME "it" %n'; test ! -e /root/old || touch /run/reboot-required"""

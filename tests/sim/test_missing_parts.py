@@ -78,6 +78,7 @@ def test_the_gate_rejects_a_system_that_has_lost_a_file_system(site, messages):
     assert "healthy again" in row.message
 
 
+@pytest.mark.many
 @pytest.mark.parametrize("fault", ["data-disk-gone", pytest.param("unit-crash-loop", marks=pytest.mark.slow)])
 def test_a_system_is_not_rejected_for_a_fault_that_the_old_one_has_too(site, messages, fault):
     machine = site.rack.rack.machines["node02"]

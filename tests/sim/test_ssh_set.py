@@ -49,6 +49,7 @@ def test_output_is_cleaned_and_limited(site, monkeypatch):
     assert (done.code, result["exit_code"], result["stdout"], result["bytes_left_out"]) == (1, 7, "abcd", 3)
 
 
+@pytest.mark.many
 def test_command_is_ended_at_its_timeout(site):
     done = site.cli("ssh", "-y", "--json", "--timeout", "1", RUNNING, "echo begun; sleep 9999")
     assert {each["stdout"] for each in done.json()["nodes"].values()} == {"begun\n"}
@@ -115,6 +116,7 @@ def test_command_that_waits_for_input_in_vain_has_emptied_its_file_and_gets_advi
     assert site.cli("ssh", "-y", RUNNING, "cat /tmp/waited").out == f"{RUNNING}: (no output)\n"
 
 
+@pytest.mark.many
 def test_long_input_that_arrives_after_the_start_reaches_every_node_whole(site, pipe, monkeypatch):
     reader, writer = pipe
     data = bytes(range(251)) * 36_000

@@ -83,6 +83,7 @@ def test_power_order_acts_at_once_on_a_node_that_an_update_waits_for(rack, opera
     assert power_orders(rack) == {NODE: 1}
 
 
+@pytest.mark.many
 @pytest.mark.parametrize("action", [PowerAction.RESET, PowerAction.OFF])
 def test_power_order_acts_at_once_while_recover_waits_out_a_silence(rack, operator, monkeypatch, action):
     monkeypatch.setattr(recover, "SILENCE", 200.0)

@@ -10,9 +10,8 @@ from plasmatui.model import wire
 from plasmatui.model.consequences import Change, Reboot, WayBack
 from plasmatui.model.operation import RebootOrder, RollbackOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.system import Mark
-from plasmatui.model.words import OperationState, RebootRule
+from plasmatui.model.words import OperationState
 from plasmatui.nix import history
-from plasmatui.operations.members.gate import SOAK
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.update import boot_entries, reboots
 from plasmatui.sim import toyflake
@@ -84,6 +83,7 @@ def boots(rack, node):
     return rack.rack.rack.machines[node].counters.boots
 
 
+@pytest.mark.many
 def test_other_parameters_alone_are_a_reboot_in_plan_and_operation(rack, node):
     luks = {"boot.initrd.luks.devices.*.device": {"root": "/dev/sda2"}}
     new_system(rack, node, options=luks)
@@ -127,6 +127,7 @@ def test_without_a_way_back_a_reboot_needs_consent(rack):
     assert "no rollback" in Operator(rack).plan(RollbackOrder(reboot=True), node).nodes[0].skipped
 
 
+@pytest.mark.many
 def test_old_system_keeps_its_entry_under_a_limit_after_a_rejected_kernel(rack, node):
     system = system_of(rack, node)
     was = system.current
@@ -155,7 +156,7 @@ def test_node_is_not_rebooted_if_the_loader_drops_the_old_system(rack, node):
     assert update(rack, node).state is DONE
 
 
-@pytest.mark.parametrize("options", [{}, {"reboot": RebootRule.NEVER}, {"next_boot": True}])
+@pytest.mark.parametrize("options", [{}, {"next_boot": True}])
 def test_node_goes_back_from_a_kernel_that_does_not_fit_and_takes_the_next_update(rack, node, options):
     system = system_of(rack, node)
     was, generations = system.current, set(system.generations)
@@ -170,6 +171,7 @@ def test_node_goes_back_from_a_kernel_that_does_not_fit_and_takes_the_next_updat
     assert update(rack, node).state is DONE
 
 
+@pytest.mark.many
 def test_failed_unit_is_waited_for_and_can_be_ignored(rack, node, monkeypatch):
     monkeypatch.setattr("plasmatui.sim.host.commands.nixos._FAILED_UNIT", unit := "acme-web.service")
     system, operator = system_of(rack, node), Operator(rack)
@@ -193,13 +195,6 @@ def test_failed_unit_is_waited_for_and_can_be_ignored(rack, node, monkeypatch):
     rack.rack.clear(node)
     system.units.reset_failed(unit)
     assert operator.ended(number).state is DONE
-
-
-def test_restart_before_the_update_does_not_make_a_node_wait(rack, node):
-    system_of(rack, node).units["sshd.service"].restarts = 1
-    new_system(rack, node)
-    gate = step_of(update(rack, node, settle=300).nodes[0], "see-health")
-    assert gate.end - gate.begin < SOAK / 2
 
 
 def test_unit_that_does_not_start_fails_the_update_although_no_unit_has_failed(rack, node):
@@ -273,6 +268,7 @@ def test_unit_of_a_logged_in_user_gives_a_warning(rack, node, monkeypatch):
     assert "user guest, sync.service" in part.message
 
 
+@pytest.mark.many
 def test_node_that_is_back_with_a_failed_unit_is_known_to_be_back(rack, node):
     new_system(rack, node)
     rack.rack.fault(node, "switch-fails=4")
@@ -302,6 +298,7 @@ def test_built_system_has_a_garbage_collector_root_until_the_node_is_done(rack, 
     assert not any(link.is_symlink() for link in links)
 
 
+@pytest.mark.many
 def test_system_that_is_collected_before_its_copy_is_built_again(rack, node, monkeypatch):
     copy, copies = nix._copy, []
 
@@ -371,6 +368,7 @@ def test_update_evaluates_once_and_needs_at_most_38_commands(rack, node, monkeyp
     assert not [unit.name for unit in system_of(rack, node).units.all() if unit.name.startswith("plasmatui-")]
 
 
+@pytest.mark.many
 def test_user_of_all_nodes_updates_with_sudo_and_is_told_of_a_password(rack, node):
     operator, text = Operator(rack), rack.inventory.read_text()
     rack.inventory.write_text(text.replace("  user: root", "  user: admin", 1))

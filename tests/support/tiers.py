@@ -113,10 +113,10 @@ LEFT_OUT = (
 )
 
 LONGEST = (
-    *_files("lab", "libvirt node_vm node_recover first_hour"),
+    *_files("lab", "libvirt node_recover node_vm first_hour"),
     *_files("lab", "node_update node_rollback cluster_ceph cluster_kubernetes cluster_slurm node_drain pxe_boots"),
     *_files("lab", "node_watch cluster_etcd cluster_consul"),
-    *_files("sim", "drawn_days boot_waits unanswered disturbed_trial last_good"),
+    *_files("sim", "drawn_days days_by_cause boot_waits unanswered disturbed_trial last_good"),
     *_files("sim", "engine_killed_anywhere mistakes bad_days two_engines new_rack engine_killed change_system"),
     *_files("sim", "site_life provision way_back etcd update update_boots boot_watch voters_die"),
     *_files("pty", "survival terminals hostile_screen"),

@@ -1,0 +1,127 @@
+"""A fixed day for each cause and guard that chance seldom draws.
+
+The invariants of test_drawn_days.py would also hold if every fault were left to a person, or had another name.
+"""
+
+import pytest
+
+from plasmatui.engine.ports import ClientId
+from plasmatui.sim.machine import boot_text
+from plasmatui.sim.machine.steps import Step
+from tests.sim.test_passphrase import PROMPT
+from tests.sim.test_rented import start_rescue
+from tests.support.days.day import new_day
+from tests.support.days.site import Shape
+
+pytestmark = pytest.mark.many
+
+NODE = "node01"
+PLAIN, VOTERS, NO_BMC = Shape(), Shape(has_voters=True), Shape(without_bmc=(NODE,))
+RENTED, KUBERNETES = Shape(without_bmc=(NODE,), is_rented=True), Shape(workers=1, cluster="kubernetes")
+
+
+def happen(day, events):
+    """An event is a method of the story, a fault of the simulator, a command, seconds, or a function of the day."""
+    day.judge.hit.update(day.site.machines)
+    for event in events:
+        if callable(event):
+            event(day)
+        elif isinstance(event, int):
+            day.story.wait(event)
+        elif " " in event:
+            day.site.type(event)
+        elif hasattr(day.story, event):
+            day.story.mishap(getattr(day.story, event), NODE)
+        else:
+            day.story.fault(NODE, event)
+
+
+def person_types(day):
+    consoles = day.site.terminal.engine._consoles
+    day.site.outside(lambda: consoles.start_typing(NODE, ClientId(99, "colleague", "cli"), steal=False))
+
+
+def asks_for_passphrase(day):
+    day.site.patch.setattr(boot_text, "_stage1", lambda _: iter((Step(0.3, PROMPT), Step(9999.0))))
+
+
+def leaves_its_group(day):
+    day.site.outside(day.site.rack.cluster.groups["chainfire"].remove, NODE, day.site.rack.clock.now())
+
+
+def others_lose_power(day):
+    for node in ("node02", "node03"):
+        day.story.loses_power(node)
+
+
+def recover_is_cancelled_before_its_end(day):
+    day.story.order("recover node01")
+    day.site.until(lambda: day.site.runs(NODE), 900)
+    day.story.cancel()
+    day.story.wait(30)
+
+
+READ = "health --systems"
+
+
+@pytest.mark.parametrize(
+    ("shape", "events", "fact", "command"),
+    [
+        (PLAIN, ["boot node01 -y"], "node01 was booted for a rescue", ""),
+        (PLAIN, ["freezes", person_types, 420], "Somebody types", ""),
+        (PLAIN, ["boots_an_installer", 30], "node01 runs an installer", ""),
+        (PLAIN, ["drain node01 -y", "boots_an_installer", 30], "node01 has booted an installer", ""),
+        (RENTED, ["freezes", 420], "SSH does not let us in", ""),
+        (NO_BMC, ["kernel-missing", "system-disk-gone", 1000], "node01 does not boot, and no BMC", ""),
+        (NO_BMC, ["freezes", 420], "Neither node01", ""),
+        (PLAIN, ["resets", 90, "resets", 90, "freezes", 240], "node01: The node", ""),
+        (PLAIN, ["checks_its_file_system", 1000], "The console of node01 still prints", ""),
+        (PLAIN, ["no_longer_boots", 150], "The boot of node01", "recover node01"),
+        (VOTERS, ["freezes", 240], "node01 does not answer", "recover node01"),
+        (VOTERS, ["loses_a_service", "boot-full", READ, 60], "node01: A file system", ""),
+        (PLAIN, ["ssh-denied", READ, 60], "node01 runs, but SSH", ""),
+        (VOTERS, ["loses_a_service", 60], "A service of node01", "recover node01"),
+        (KUBERNETES, ["stops_working_for_its_cluster", 150], "node01 runs, but its cluster", ""),
+        (VOTERS, ["reboot node01 -y --run false"], "Operation 1 has failed", ""),
+    ],
+)
+def test_cause_is_named_and_only_a_clear_one_has_a_command(shape, events, fact, command):
+    with new_day(1, shape) as day:
+        happen(day, events)
+        step = day.site.json("nodes")["nodes"][NODE]["next_step"]
+        assert step["text"].startswith(fact), step
+        assert step.get("command", "").removeprefix("plasmatui ") == command
+
+
+@pytest.mark.parametrize(
+    ("shape", "events", "outlook"),
+    [
+        (RENTED, [lambda day: start_rescue(day.site.quick, NODE)], "the host key of the rescue system"),
+        (PLAIN, [asks_for_passphrase, "resets", 90], "entering its disk's passphrase"),
+        (PLAIN, ["no_longer_boots", 150, recover_is_cancelled_before_its_end], "that it runs its default"),
+        (VOTERS, [leaves_its_group, 30], "has removed it"),
+        (VOTERS, [others_lose_power, 30], "Bring the other voters back"),
+        (PLAIN, ["unit-failed"], "starting its units"),
+    ],
+)
+def test_recover_finds_what_only_its_own_questions_show(shape, events, outlook):
+    with new_day(1, shape) as day:
+        happen(day, events)
+        ran = day.site.type("recover node01 --plan")
+        assert outlook in " ".join((ran.out + ran.err).split()), ran
+
+
+@pytest.mark.parametrize(
+    ("events", "line", "code"),
+    [
+        (["power off node02 -y", "no_longer_boots", 150], "recover node01", 0),
+        ([others_lose_power, 30], "recover node02", 0),
+        ([others_lose_power, "freezes", 60], "power cycle node01", 4),
+        ([], "decommission node01", 4),
+    ],
+)
+def test_guard_lets_only_a_voter_pass_that_is_seen_to_be_down(events, line, code):
+    with new_day(1, VOTERS) as day:
+        happen(day, events)
+        ran = day.site.type(f"{line} --plan")
+        assert ran.code == code, ran
