@@ -6,7 +6,15 @@ from typing import Final
 import msgspec
 
 from plasmatui import units
-from plasmatui.model.health import LOGIN_LOST, LOGIN_REFUSED, NODE_DOWN, PART_SILENCED, kind_of, machine_word
+from plasmatui.model.health import (
+    GENERATION_DRIFT,
+    LOGIN_LOST,
+    LOGIN_REFUSED,
+    NODE_DOWN,
+    PART_SILENCED,
+    kind_of,
+    machine_word,
+)
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import Part, PartKind, Verdict
 from plasmatui.model.words import Power, Severity
@@ -130,6 +138,7 @@ def _faults_of(finding: Finding, verdict: Verdict) -> Iterator[Fault]:
         yield Fault(verdict, finding, finding.evidence[index : index + 1], part)
 
 
-def _urgency(fault: Fault) -> tuple[int, int]:
+def _urgency(fault: Fault) -> tuple[int, bool, int]:
+    """Of the warnings, a changed default comes first, since the next boot may fail with it."""
     place = -1 if fault.part is None or fault.finding.id == NODE_DOWN else _KINDS.index(fault.part.kind)
-    return _VERDICTS.index(fault.verdict), place
+    return _VERDICTS.index(fault.verdict), fault.finding.id != GENERATION_DRIFT, place

@@ -498,3 +498,7 @@ def test_blank_machine_that_is_down_waits_for_its_boot():
 def test_node_without_a_bmc_leaves_an_installer_by_hand(expected):
     step = site(node("n1", stage=IN_INSTALLER, expected=expected, bmc=BmcState(BmcStatus.NONE))).next_step("n1")
     assert (step.then, step.what.endswith("restart it by hand.")) == (None, True)
+
+
+def test_lasting_warning_does_not_hide_that_the_next_boot_starts_another_system():
+    assert site(node("n1", "clock-skew", "generation-drift")).next_step("n1").then.line == "rollback n1"
