@@ -25,6 +25,7 @@ from msgspec.structs import replace
 
 from plasmatui.base.files import write_atomic
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, target_of
+from plasmatui.bmc.ipmi import sockets
 from plasmatui.engine.devices import Devices
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.process import make_directories
@@ -520,5 +521,6 @@ class Engines:
         writer.join()  # or the write that it is in would end when the next engine has read the file
         self.life.end()
         turns._of_loop.clear()  # the queue of evaluations dies with its process
+        sockets._of_loop.clear()  # and so do the IPMI sockets, which nothing reads any more
         if self._bmcs is not None:
             self._bmcs.hang_up()
