@@ -1,11 +1,15 @@
 """What is expected of a node, from its lifecycle, its operation, and what people have asked for."""
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 import pytest_asyncio
 
+from plasmatui.engine.health import examiner
 from plasmatui.engine.health.expected import LOGGED_IN, Expectations
+from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.model.command import CommandError
 from plasmatui.model.expected import Expected
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.operation import BootOrder, DrainOrder, PowerOrder, RebootOrder, UpdateOrder
@@ -13,6 +17,7 @@ from plasmatui.model.orders.bmc import RestartBmcOrder
 from plasmatui.model.step import Effect, Phase, PhaseRecord, PhaseState
 from plasmatui.model.words import Lifecycle, PowerAction, StepResult
 from tests.support.states import BOOTED, IN_INSTALLER, OFF, ON, States, login
+from tests.support.stepwork import answer
 
 POWER_OFF = PowerOrder(PowerAction.OFF)
 
@@ -173,3 +178,20 @@ async def test_reading_during_the_operation_does_not_end_its_command(site):
     site.row(RebootOrder(run="flash"), "done")
     site.expectations.command_ended("n1")
     assert not site.observe(findings=["service-silent"]).may_write_firmware
+
+
+@pytest.mark.parametrize(
+    ("state", "lifecycle", "is_read"),
+    [("held", Lifecycle.UPDATING, True), ("running", Lifecycle.UPDATING, False), ("held", Lifecycle.JOINING, False)],
+)
+async def test_monitoring_logs_in_to_a_held_node_unless_it_is_being_installed(site, state, lifecycle, is_read):
+    site.set(lifecycle=lifecycle)
+    site.row(RebootOrder(), state)
+    assert SystemLooks(site.store, Mock(), Mock(), Mock(expectations=site.expectations), Mock())._runs("n1") is is_read
+
+
+@pytest.mark.parametrize(("runs", "has_ended"), [(False, True), (True, False), (CommandError("ssh-lost", ""), False)])
+async def test_command_has_ended_only_if_systemd_says_so(site, monkeypatch, runs, has_ended):
+    site.set(may_write_firmware=True)
+    answer(monkeypatch, examiner, is_any_running=runs)
+    assert await examiner.Examiner(site.store, Mock(), Mock())._has_command_ended("n1", None) is has_ended

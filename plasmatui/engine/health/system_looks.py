@@ -214,8 +214,11 @@ class SystemLooks:
         state = self._store.states.get(name)
         if state is None or state.power.value is Power.OFF:
             return False
-        # An operation that waits for a person may do so for days, and reads no disk meanwhile.
-        return self._machines.expectations.of(state) is not Expected.DISRUPTED
+        expected = self._machines.expectations.of(state)
+        if expected is Expected.HELD:  # that may last for days, in which the operation reads no disk
+            # A new system's host key may be the very thing that a person is asked about.
+            return state.lifecycle not in (Lifecycle.DEPLOYING, Lifecycle.JOINING)
+        return not expected.is_changing
 
     def _expects_login(self, name: str) -> bool:
         """Whether a failed login is worth reporting."""
