@@ -88,7 +88,11 @@ def after_failure(
         what = f"{retry.why} Check that the command of `reboot --run` has ended on {state.name}."
         return ByHand(what, AFTER_COMMAND, (state.name,), then=retry)
     if failure.is_retry:
-        return ByHand(f"Operation {number} has failed again. {what}", recipe, (state.name,), then=retry)
+        # A drained node has no finding for these, but they fail each health gate.
+        unready = tuple(each.service for each in state.facts.workloads if each.ready is False)
+        if unready:
+            what += f" {state.name} is not ready in {', '.join(unready)}."
+        return ByHand(f"Operation {number} has failed again. {what}", recipe, (state.name,), unready, then=retry)
     if fails_again(error_on(state.name, failure)):
         return ByHand(f"{retry.why} {what}", recipe, (state.name,), then=retry)
     return retry

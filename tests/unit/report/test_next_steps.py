@@ -8,7 +8,7 @@ from plasmatui.cli.main import run
 from plasmatui.model import repairs
 from plasmatui.model.diagnosis import Cause
 from plasmatui.model.expected import Expected
-from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
+from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind, WorkloadFacts
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import GroupState, MemberState
@@ -502,3 +502,10 @@ def test_node_without_a_bmc_leaves_an_installer_by_hand(expected):
 
 def test_lasting_warning_does_not_hide_that_the_next_boot_starts_another_system():
     assert site(node("n1", "clock-skew", "generation-drift")).next_step("n1").then.line == "rollback n1"
+
+
+def test_retry_that_has_failed_names_the_cluster_in_which_a_drained_node_is_not_ready():
+    workloads = (WorkloadFacts("kubernetes", NOW, ready=False), WorkloadFacts("ceph", NOW))
+    state = node("n1", expected=Expected.DRAINED, facts=NodeFacts(workloads=workloads))
+    step = site(state, failed=(failure("recover", is_retry=True),)).next_step("n1")
+    assert (step.parts, step.what.endswith("n1 is not ready in kubernetes.")) == (("kubernetes",), True)
