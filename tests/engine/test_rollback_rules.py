@@ -19,6 +19,7 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.rolling import LeftOutError
 from plasmatui.operations.update import go_back
 from plasmatui.operations.update.method import Change, Method, Target
+from tests.support.states import STOPPED, finding, node
 from tests.support.stepwork import StepWork, answer, failure_of
 
 ON_OLD = SystemFacts(1.0, SystemKind.NIXOS, boot_id="first", running="old", booted="old", next="old", profile="old")
@@ -103,6 +104,15 @@ async def test_boot_that_stops_in_the_firmware_has_not_tried_the_system(work, mo
     answer(monkeypatch, go_back, trial_boot=stopped, observe_nixos=replace(ON_OLD, boot_id="second"))
     assert ((await go_back.go_back(work, CHANGE, SILENT)).id, marks()) == (id_, [mark])
     assert go_back.wait_for_life.call_args.args[1:] == (0.0, 0.0)
+
+
+@pytest.mark.parametrize(("resets_itself", "ago", "wait"), [(True, 60, SILENCE), (True, 1000, 0.0), (False, 60, 0.0)])
+async def test_self_test_after_a_crash_gets_its_time_although_the_boot_has_failed(work, resets_itself, ago, wait):
+    work.earlier("wait-system", result=StepResult.FAILED)
+    panic = finding("kernel-panic", since=time.time() - ago)
+    work.site.state = lambda name: node(name, panic, stage=replace(STOPPED, resets_itself=resets_itself))
+    await go_back.go_back(work, CHANGE, SILENT)
+    assert go_back.wait_for_life.call_args.args[1:] == (0.0, wait)
 
 
 async def test_reset_together_with_other_nodes_is_a_power_cut(work, monkeypatch):

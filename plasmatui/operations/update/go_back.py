@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import time
 from functools import partial
 
 import msgspec
@@ -11,6 +12,7 @@ from plasmatui import units
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
+from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect
@@ -310,7 +312,9 @@ async def _reach(work: NodeWork, change: Change) -> bool:
     """Wait until the node answers, and boot it by its BMC if it does not. While its rollback timer is armed, it gets
     time to come back without help; a boot that was waited for in vain has had its time. Return whether it was off."""
     if work.history.was_begun("power-cycle") or _has_failed(work, "wait-system"):
-        patience = silent = 0.0
+        patience = 0.0
+        # A system that came up and then crashed has begun another boot, for which nobody has waited.
+        silent = SILENCE if restarts_after_crash(work.site.state(work.node), time.time()) else 0.0
     else:
         patience, silent = PATIENCE if work.history.begun("disarm") else silence(change.method), SILENCE
     signs = await work.look("read-answers", lambda: wait_for_life(work, patience, silent))
