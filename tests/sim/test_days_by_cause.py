@@ -95,6 +95,15 @@ def test_cause_is_named_and_only_a_clear_one_has_a_command(shape, events, fact, 
 
 
 @pytest.mark.parametrize(
+    ("shape", "recipe"), [(NO_BMC, "bring-back-a-node-that-is-down"), (RENTED, "when-a-server-does-not-come-back")]
+)
+def test_frozen_node_without_a_bmc_gets_the_recipe_of_its_kind(shape, recipe):
+    with new_day(1, shape) as day:
+        happen(day, ["freezes", 420])
+        assert day.site.json("nodes")["nodes"][NODE]["next_step"]["recipe"].endswith(recipe)
+
+
+@pytest.mark.parametrize(
     ("shape", "events", "outlook"),
     [
         (RENTED, [lambda day: start_rescue(day.site.quick, NODE)], "the host key of the rescue system"),

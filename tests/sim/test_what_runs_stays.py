@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import ProvisionOrder, UpdateOrder
-from plasmatui.model.words import Lifecycle, OperationState
+from plasmatui.model.words import Lifecycle, OperationState, PowerAction
+from plasmatui.operations.update import go_back, trial
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
-from tests.support.updates import release, system_of
+from tests.support.updates import has_begun, release, system_of
 
 pytestmark = pytest.mark.usefixtures("services_without_tls")
 
@@ -32,6 +35,22 @@ def test_the_running_generation_stays_although_it_is_not_among_the_newest(rack):
         record = Operator(rack).run(UpdateOrder(next_boot=True), NODE)
         assert record.state is OperationState.DONE, told(record)
     assert sorted(system.generations) == [running, running + 2, running + 3]
+
+
+@pytest.mark.many
+def test_a_node_whose_services_answer_keeps_its_power_if_it_ignores_the_button(rack, monkeypatch):
+    monkeypatch.setattr(trial, "SILENCE", -30.0)
+    monkeypatch.setattr(go_back, "PATIENCE", 5.0)
+    orders = []
+    monkeypatch.setattr(rack.rack.rack.machines[NODE], "order", orders.append)
+    operator = Operator(rack)
+    release(rack, 1, system_of(rack, NODE).booted.kernel)
+    number = operator.start(UpdateOrder(settle=6, confirm=10, drain=False), NODE)
+    operator.wait(number, "the trial", partial(has_begun, "test"))
+    rack.rack.fault(NODE, "ssh-refused")
+    record = operator.ended(number, 4000)
+    assert record.state is OperationState.FAILED, told(record)
+    assert orders == [PowerAction.SOFT], told(record)
 
 
 def test_nothing_is_installed_over_a_node_that_serves_although_its_join_never_ended(rack):
