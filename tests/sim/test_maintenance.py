@@ -11,8 +11,8 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodePlan, RebootOrder, RecoverOrder, UndrainOrder, UpdateOrder
-from plasmatui.model.words import OperationState
+from plasmatui.model.operation import NodePlan, PowerOrder, RebootOrder, RecoverOrder, UndrainOrder, UpdateOrder
+from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.members.silence import Life, Signs, require_restartable
 from plasmatui.operations.runner import rolling
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -70,6 +70,10 @@ def held(rack, number):
     return record.nodes[0]
 
 
+def failed_operations(rack):
+    return [each.number for each in rack._engines.engine._store.failed]
+
+
 def next_step(rack, node):
     return rack.cli("nodes", node, "--json").json()["nodes"][node]["next_step"]
 
@@ -100,6 +104,48 @@ def test_node_that_needs_no_reboot_is_not_drained_and_one_that_cannot_tell_is_na
     assert "node05 is not rebooted, because it cannot tell" in " ".join((ran.out + ran.err).split())
     assert rebooted(rack) == ["node02"]
     assert [row.node for row in Operator(rack).record(1).nodes if row.disturbed] == ["node02"]
+
+
+@pytest.mark.parametrize("is_queued", [False, pytest.param(True, marks=pytest.mark.many)])
+def test_request_of_a_failed_command_reboots_nothing_unless_a_person_says_so(rack, monkeypatch, is_queued):
+    operator = Operator(rack)
+    system_of(rack, "node04").files.put("/run/reboot-required", b"")
+    earlier_plan = operator.plan(order(if_needed=True), "node04")
+    assert operator.run(order("exit 100"), "node04").state is FAILED
+    if is_queued:
+        monkeypatch.setattr(restart, "_look", AsyncMock(return_value=earlier_plan.nodes[0]))
+    ran = rack.cli("reboot", "node04", "-y", "--if-needed", "--json")
+    error = ran.json()["nodes"]["node04"]["error"]["id"]
+    assert (error, rebooted(rack)) == (restart.CANNOT_TELL if is_queued else "skipped", [])
+    assert 1 in failed_operations(rack)
+    assert operator.run(order(), "node04").state is DONE
+    assert (rebooted(rack), failed_operations(rack)) == (["node04"], [])
+
+
+@pytest.mark.many
+@pytest.mark.parametrize(
+    ("command", "fails", "undrains", "left"),
+    [("exit 100", "", True, [1]), ("", "_gate", False, [1]), ("", "_gate", True, []), ("", "_read", False, [])],
+)
+def test_answer_that_no_reboot_is_needed_hides_no_unfinished_work(rack, monkeypatch, command, fails, undrains, left):
+    operator = Operator(rack)
+    with monkeypatch.context() as patch:
+        if fails:
+            patch.setattr(restart, fails, AsyncMock(side_effect=NodeFailedError("timeout", "no answer")))
+        assert operator.run(order(command), "node04").state is FAILED
+    if undrains:
+        assert operator.run(UndrainOrder(), "node04").state is DONE
+    assert operator.run(order(if_needed=True), "node04").state is DONE
+    assert failed_operations(rack) == left
+
+
+@pytest.mark.many
+def test_answer_that_no_reboot_is_needed_hides_no_failure_of_the_bmc(rack, monkeypatch):
+    operator = Operator(rack)
+    monkeypatch.setattr(machine(rack, "node04"), "order", lambda _: None)
+    assert operator.run(PowerOrder(PowerAction.OFF), "node04").state is FAILED
+    assert operator.run(order(if_needed=True), "node04").state is DONE
+    assert failed_operations(rack) == [1]
 
 
 @pytest.mark.many

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import msgspec
 from msgspec.structs import replace
 
@@ -10,7 +12,9 @@ from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model import wire
+from plasmatui.model.evidence import is_cordoned
 from plasmatui.model.failed import FailedOperation
+from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, RebootOrder, order_words
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.step import Phase, PhaseState
@@ -39,7 +43,7 @@ class FailedOperations:
         kept = [each for each in self._store.failed if each.number not in (header.retry_of, header.number)]
         if header.state.ended:
             record = self._store.operations[header.number]
-            kept = [rest for each in kept if (rest := _not_superseded(each, record)).nodes]
+            kept = [rest for each in kept if (rest := _not_superseded(each, record, self._store.states)).nodes]
             kept += [new] if (new := _failure_of(record)).nodes else []
         self._publish(tuple(kept[-MOST:]))
 
@@ -82,7 +86,15 @@ def _went_back(row: NodeRecord) -> bool:
     return any(each.phase is Phase.GO_BACK and each.state is PhaseState.DONE for each in row.phases)
 
 
-def _not_superseded(failure: FailedOperation, later: OperationRecord) -> FailedOperation:
+def _needs_more_than_an_answer(failure: FailedOperation, state: NodeState | None) -> bool:
+    """Whether a failure still matters after a `reboot --if-needed` that has only asked its node."""
+    is_out_of_service = state is not None and is_cordoned(state)
+    return failure.kind != "reboot" or failure.runs_command or is_out_of_service
+
+
+def _not_superseded(
+    failure: FailedOperation, later: OperationRecord, states: Mapping[str, NodeState]
+) -> FailedOperation:
     """Return a failure without the nodes that a later operation has dealt with. One that was refused has not."""
     kind, words = _kind(later), order_words(later.order)
     over = {
@@ -91,6 +103,9 @@ def _not_superseded(failure: FailedOperation, later: OperationRecord) -> FailedO
         if (row.state is OperationState.DONE or (row.state is OperationState.FAILED and row.steps))
         and failure.is_superseded_by(kind, words, succeeded=row.state is OperationState.DONE)
     }
+    if isinstance(later.order, RebootOrder) and later.order.if_needed and not later.order.run:
+        only_asked = (row.node for row in later.nodes if not row.disturbed)
+        over -= {node for node in only_asked if _needs_more_than_an_answer(failure, states.get(node))}
     return replace(
         failure,
         nodes=tuple(row for row in failure.nodes if row.node not in over),

@@ -65,8 +65,10 @@ findings:
     severity: error
     fails_again: true
     cause: The node cannot tell whether it needs a reboot, so `reboot --if-needed` has not rebooted it.
-    remedy: The message says what the node lacks. If it needs a reboot, leave `--if-needed` out.
-    seen: The node is not NixOS, nothing on it writes /run/reboot-required, and `needs-restarting` is missing or fails.
+    remedy: The message says why. If it needs a reboot, leave `--if-needed` out.
+    seen: >-
+      The node is not NixOS, nothing on it writes /run/reboot-required, and `needs-restarting` is missing or fails.
+      Or it asks for a reboot, but was not seen to be well since a `reboot --run`.
     example:
       - 'node04 is not rebooted, because it cannot tell whether it needs a reboot'
 

@@ -42,10 +42,15 @@ class RebootNeed(msgspec.Struct, frozen=True):
         return f"it {verdict.get(self.answer, 'cannot tell whether it needs a reboot')}: {self.reason}"
 
 
-async def ask_reboot_need(node: str, site: Site) -> RebootNeed:
-    """Raises `CommandError`."""
+async def ask_reboot_need(node: str, site: Site, *, after_command: bool = False) -> RebootNeed:
+    """`after_command`: a command of `--run` has just succeeded on the node. Raises `CommandError`."""
     facts = await observe_system(node, site)
-    return reboot_need(facts, await ask_batch(site.hosts().system(node), ARGVS, limit=2 * LIMIT))
+    need = reboot_need(facts, await ask_batch(site.hosts().system(node), ARGVS, limit=2 * LIMIT))
+    if need.answer is Reboot.YES and site.state(node).may_write_firmware and not after_command:
+        # An upgrade that has failed halfway asks for a reboot too, and may have left a kernel without its initrd.
+        doubt = "it was not seen to be well since a `reboot --run`, whose work may be unfinished"
+        return RebootNeed(Reboot.UNKNOWN, f"{need.reason}, but {doubt}. To reboot it anyway, leave out --if-needed")
+    return need
 
 
 def reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> RebootNeed:

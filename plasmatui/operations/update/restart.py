@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from functools import partial
 
 import msgspec
 from msgspec.structs import replace
@@ -185,8 +186,9 @@ async def _is_needed(work: NodeWork, step: str) -> bool:
     return need.answer is Reboot.YES
 
 
-async def _ask(work: NodeWork, step: str) -> RebootNeed:
-    return await work.remember(step, lambda: ask_reboot_need(work.node, work.site), RebootNeed)
+async def _ask(work: NodeWork, step: str, *, after_command: bool = False) -> RebootNeed:
+    ask = partial(ask_reboot_need, work.node, work.site, after_command=after_command)
+    return await work.remember(step, ask, RebootNeed)
 
 
 async def _ask_after_wait(work: NodeWork) -> RebootNeed:
@@ -211,7 +213,7 @@ async def _maintain(work: NodeWork, order: RebootOrder, before: NodeHealth, soak
     try:
         if order.run:
             await run_command(work, order)
-            need = await _ask(work, "check-reboot") if order.if_needed else None
+            need = await _ask(work, "check-reboot", after_command=True) if order.if_needed else None
         reboots = need is None or need.answer is Reboot.YES
         if reboots:
             await _reboot(work)
