@@ -59,7 +59,7 @@ def test_failure_keeps_the_nodes_that_no_later_operation_has_begun():
     row = NodeRecord("n1", OperationState.FAILED)
     failure = FailedOperation(7, "update", "update", 1.0, (row,), not_begun=("n2", "n3"))
     later = SimpleNamespace(order=UpdateOrder(), nodes=(NodeRecord("n2", OperationState.DONE),))
-    assert _not_superseded(failure, later).not_begun == ("n3",)
+    assert _not_superseded(failure, later, {}).not_begun == ("n3",)
 
 
 @pytest.mark.parametrize(("finding", "is_certain"), [("bmc-unreachable", False), ("service-unhealthy", True)])
