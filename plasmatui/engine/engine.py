@@ -219,6 +219,7 @@ class Engine:
             identities=self._survey,
             services=lambda node: self._store.services.get(node),
             groups=lambda: self._store.groups,
+            failed=lambda: self._store.failed,
             memory=self._memory,
             refresh=self._inventory.refresh_if_valid,
             latest=lambda: self._inventory.latest,

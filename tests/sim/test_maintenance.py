@@ -16,11 +16,12 @@ from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.members.silence import Life, Signs, require_restartable
 from plasmatui.operations.runner import rolling
 from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.update import restart
+from plasmatui.operations.update import reboot_need, restart
 from plasmatui.remote.node_command import NodeCommand
 from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Done
+from tests.support.stepwork import answer
 from tests.support.updates import quorum_kept, release, system_of
 from tests.support.walk.terminal import Terminal
 
@@ -122,7 +123,25 @@ def test_request_of_a_failed_command_reboots_nothing_unless_a_person_says_so(rac
     assert (rebooted(rack), failed_operations(rack)) == (["node04"], [])
 
 
-@pytest.mark.many
+def test_failed_command_counts_although_its_node_is_well_and_only_for_that_node(rack):
+    operator = Operator(rack)
+    for node in ("node04", "node05"):
+        system_of(rack, node).files.put("/run/reboot-required", b"")
+    assert operator.run(order("exit 100", drain=False), "node04").state is FAILED
+    rack.cli("health", "--systems")
+    assert not operator.states()["node04"].may_write_firmware
+    assert (rack.cli("reboot", "node04,node05", "-y", "--if-needed").code, rebooted(rack)) == (3, ["node05"])
+    assert operator.run(order("true", if_needed=True), "node04").state is DONE
+    assert rebooted(rack) == ["node04", "node05"]
+
+
+async def test_request_is_not_trusted_while_a_node_may_write_firmware(monkeypatch):
+    request = reboot_need.RebootNeed(Reboot.YES, "")
+    answer(monkeypatch, reboot_need, observe_system=None, ask_batch=(), reboot_need=request)
+    site = Mock(failed=tuple, state=lambda node: NodeState(node, may_write_firmware=True))
+    assert (await reboot_need.ask_reboot_need("n1", site)).answer is Reboot.UNKNOWN
+
+
 @pytest.mark.parametrize(
     ("command", "fails", "undrains", "left"),
     [("exit 100", "", True, [1]), ("", "_gate", False, [1]), ("", "_gate", True, []), ("", "_read", False, [])],
@@ -139,7 +158,6 @@ def test_answer_that_no_reboot_is_needed_hides_no_unfinished_work(rack, monkeypa
     assert failed_operations(rack) == left
 
 
-@pytest.mark.many
 def test_answer_that_no_reboot_is_needed_hides_no_failure_of_the_bmc(rack, monkeypatch):
     operator = Operator(rack)
     monkeypatch.setattr(machine(rack, "node04"), "order", lambda _: None)

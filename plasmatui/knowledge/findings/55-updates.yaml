@@ -68,7 +68,7 @@ findings:
     remedy: The message says why. If it needs a reboot, leave `--if-needed` out.
     seen: >-
       The node is not NixOS, nothing on it writes /run/reboot-required, and `needs-restarting` is missing or fails.
-      Or it asks for a reboot, but was not seen to be well since a `reboot --run`.
+      Or it asks for a reboot, but an earlier `reboot --run` may have left its work unfinished.
     example:
       - 'node04 is not rebooted, because it cannot tell whether it needs a reboot'
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.coordination.coordinator import Alone, Coordinator
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, NodeServices
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin
@@ -77,6 +78,7 @@ class Site:
         coordinator: shares with engines on other hosts what each does to these machines.
         state: returns what the engine knows about a node now, its facts included.
         services, groups: a node's services and the raft groups, as they were last checked.
+        failed: the failed operations that nobody has retried, superseded or dismissed.
         refresh: reads the inventory again if it changed on disk. An invalid one is ignored.
         latest: the inventory as it was read last. `inventory` keeps the old entries of nodes in operations.
         progress: while a plan is made, shows what it waits for. None: nobody will read the plan.
@@ -113,6 +115,7 @@ class Site:
     identities: Identities = field(default_factory=NoIdentities)
     services: Callable[[str], NodeServices | None] = lambda _: None
     groups: Callable[[], tuple[GroupState, ...]] = tuple
+    failed: Callable[[], tuple[FailedOperation, ...]] = field(default=tuple, kw_only=True)
     memory: Memory = field(default_factory=ShortMemory)
     refresh: Callable[[], Awaitable[None]] = _no_file
     latest: Callable[[], Inventory] | None = None
