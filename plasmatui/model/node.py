@@ -8,6 +8,7 @@ from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, SystemKind
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.parts import Part
+from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import INSTALLED, BmcStatus, ConsoleStatus, Health, Lifecycle, Power, Severity, Stage
 
 WITH_SYSTEM = INSTALLED | {Lifecycle.JOINING, Lifecycle.INSTALLED}
@@ -239,6 +240,7 @@ class NodeState(msgspec.Struct, frozen=True):
     may_write_firmware: bool = False  # it has run a command of `reboot --run`, and was not seen to be well since
     signs: LifeSigns = LifeSigns()
     plan_checks: tuple[PlanCheck, ...] | None = None  # None: there is no planner, as in a view of the past
+    why_off: WhyOff | None = None  # None: it is not off, or its BMC has not been asked yet
 
     def __post_init__(self) -> None:
         # States that versions up to 0.7.0 have stored, or that a program makes, name only the lifecycle.

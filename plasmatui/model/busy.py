@@ -1,0 +1,29 @@
+"""What a node itself says against a restart. `remote/busy.py` asks it."""
+
+from enum import StrEnum
+
+import msgspec
+
+
+class BlockerKind(StrEnum):
+    INHIBITOR = "shutdown-inhibitor"
+    PACKAGE_MANAGER = "package-manager"
+
+
+class Blocker(msgspec.Struct, frozen=True):
+    """Work on a node that a restart would break. Its texts come from the node, and are cleaned when they are read.
+
+    Attributes:
+        who: the program or the unit.
+        why: the reason that an inhibitor gives, which may be "". For a package manager, what shows that it works.
+    """
+
+    kind: BlockerKind
+    who: str
+    why: str = ""
+
+    def sentence(self) -> str:
+        if self.kind is BlockerKind.PACKAGE_MANAGER:
+            return f"A package manager is at work: {self.who} {self.why}."
+        reason = f' with the reason "{self.why}"' if self.why else ""
+        return f'"{self.who}" holds a shutdown inhibitor{reason}.'

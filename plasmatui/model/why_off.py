@@ -1,0 +1,50 @@
+"""Why a machine is off, as far as its BMC knows."""
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+
+class OffReason(StrEnum):
+    """In the order in which they are named."""
+
+    MAINS = "mains"
+    HEAT = "heat"
+    POWER_FAULT = "power-fault"
+    OPEN_LID = "open-lid"
+
+    COMMAND = "command"
+    """Somebody has sent the BMC a command, as a cluster does to fence a node."""
+
+    BUTTON = "button"
+    SHUTDOWN = "shutdown"
+    WATCHDOG = "watchdog"
+
+
+_CLAUSES: Final = {
+    OffReason.MAINS: "it lost its mains power",
+    OffReason.HEAT: "it overheated",
+    OffReason.POWER_FAULT: "it had a power fault",
+    OffReason.OPEN_LID: "its lid is open",
+    OffReason.COMMAND: "a command to the BMC switched it off",
+    OffReason.BUTTON: "its power button was pressed",
+    OffReason.SHUTDOWN: "its operating system shut down",
+    OffReason.WATCHDOG: "the watchdog switched it off",
+}
+
+
+class WhyOff(msgspec.Struct, frozen=True):
+    """The BMC's answer. `reasons`: all that apply to this time that the machine is off; none if it does not know."""
+
+    reasons: tuple[OffReason, ...] = ()
+
+    @property
+    def has_only_lost_mains(self) -> bool:
+        return self.reasons == (OffReason.MAINS,)
+
+    def sentence(self) -> str:
+        if not self.reasons:
+            return "Its BMC does not say why it is off."
+        clauses = ", and that ".join(_CLAUSES[reason] for reason in self.reasons)
+        return f"Its BMC reports that {clauses}."
