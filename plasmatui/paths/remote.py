@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.quoting import for_login_shell
 from plasmatui.paths import state_root
 
 _SCHEME: Final = "ssh:/"  # a `Path` keeps only one of the two slashes
@@ -70,7 +71,7 @@ class Remote:
 
     def command(self, argv: Sequence[str], *options: str) -> tuple[str, ...]:
         """Return the command that runs a program on the host, with its arguments unchanged."""
-        return (*self.login(*options), shlex.join(argv))
+        return (*self.login(*options), for_login_shell(argv))
 
     def plasmatui(self, *words: str) -> tuple[str, ...]:
         """Return the arguments that run plasmatui for this inventory, on its host."""

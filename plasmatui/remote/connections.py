@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import shlex
 from collections import deque
 from collections.abc import Sequence
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import Final
 
 import asyncssh
 
+from plasmatui.base.quoting import for_login_shell
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError, CommandStream
 from plasmatui.remote.channel import CLOSE_LIMIT
@@ -65,7 +65,7 @@ class HostCommands:
         connection = await self._connections.connection(self.name)
         stream = _Stream(self.name)
         try:
-            channel, _ = await connection.create_session(lambda: stream, shlex.join(argv), encoding=None)
+            channel, _ = await connection.create_session(lambda: stream, for_login_shell(argv), encoding=None)
         except (asyncssh.Error, OSError) as error:
             raise CommandError(
                 "ssh-lost", f"ssh to {self.name}: {clean_line(str(error), 200)}; the connection is opened again"

@@ -7,7 +7,6 @@ import contextlib
 import dataclasses
 import re
 import secrets
-import shlex
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -16,6 +15,7 @@ from typing import Final
 import asyncssh
 
 from plasmatui.base import sent
+from plasmatui.base.quoting import for_login_shell
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
 from plasmatui.model.facts import BOOT_ID as BOOT_ID  # released under this module
 from plasmatui.remote import files
@@ -357,7 +357,7 @@ class Host:
                 output.begin(running)
             try:
                 async with asyncio.timeout(limit) as deadline:
-                    await self._start(link, running, shlex.join([*prefix, "env", mark, *asked]))
+                    await self._start(link, running, for_login_shell([*prefix, "env", mark, *asked]))
                     if isinstance(data, bytes):
                         running.feed(data)
                     elif isinstance(data, Feed):
@@ -410,7 +410,7 @@ class Host:
         argv = [*prefix, "sh", "-c", _END, "sh", mark, str(_END_TRIES)]
         try:
             async with asyncio.timeout(_END_LIMIT):
-                await link.connection.create_session(lambda: killer, shlex.join(argv), encoding=None)
+                await link.connection.create_session(lambda: killer, for_login_shell(argv), encoding=None)
                 if await killer.ended() == 0:
                     return "it was ended there"
         except (CommandError, asyncssh.Error, OSError):  # TimeoutError is an OSError
