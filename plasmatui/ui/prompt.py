@@ -11,9 +11,9 @@ from textual.widgets import Input, Label
 
 from plasmatui.text import clean_line
 from plasmatui.ui.lines import Line
+from plasmatui.ui.shell_text import LONGEST, pasted_command
+from plasmatui.ui.terminal.internals import ShownInput
 
-LONGEST = 20_000
-"""Most characters of a paste."""
 OFFERED = 20
 """Most completions shown at once."""
 
@@ -30,6 +30,7 @@ class PromptUse(msgspec.Struct):
         explain: returns a sentence about the text, which stands before its completions.
         history: earlier texts, oldest first.
         selected: typing replaces `value`.
+        is_command: a paste is taken as it is, or not at all. Otherwise its lines are joined.
     """
 
     mark: str
@@ -41,16 +42,19 @@ class PromptUse(msgspec.Struct):
     value: str = ""
     selected: bool = False
     explain: Callable[[str], str] | None = None
+    is_command: bool = False
 
 
-class PromptInput(Input):
+class PromptInput(ShownInput):
     """The input field. The prompt handles tab, arrows up and down, and escape."""
 
     def on_paste(self, event: events.Paste) -> None:
-        """Take all lines, such as a column of names. An input takes only the first."""
+        """An input would take only the first line."""
         event.stop()
         event.prevent_default()
-        self.replace(clean_line(" ".join(event.text.splitlines()), LONGEST), *self.selection)
+        prompt = self.parent
+        assert isinstance(prompt, Prompt)
+        prompt.paste(event.text)
 
     def on_key(self, event: events.Key) -> None:
         prompt = self.parent
@@ -104,6 +108,15 @@ class Prompt(Horizontal):
         self.remove_class("on")
         self._hint("")
         self._when_closed()
+
+    def paste(self, text: str) -> None:
+        is_command = self._use is not None and self._use.is_command
+        try:
+            taken = pasted_command(text) if is_command else clean_line(" ".join(text.splitlines()), LONGEST)
+        except ValueError as error:
+            self._hint(str(error), error=True)
+            return
+        self.input.replace(taken, *self.input.selection)
 
     def key(self, key: str) -> bool:
         """Handle a key that is not text. Return False to leave it to the input."""

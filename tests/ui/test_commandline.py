@@ -6,6 +6,7 @@ import shlex
 
 import pytest
 from rich.cells import cell_len
+from textual import events
 
 from plasmatui.model import wire
 from plasmatui.ui.commands.command_line import CommandLine
@@ -123,6 +124,29 @@ async def test_a_command_for_a_node_that_was_not_named_asks_first(cockpit, hande
         assert not handed
         await ui.press("y")
         assert shlex.split(handed[0]) == ["ssh", "node01", "--", "echo 'a  b' | wc"]
+
+
+async def test_pasted_lines_never_become_one_command(cockpit, handed):
+    async def paste(text):
+        await ui.press("escape", "colon")
+        ui.app.post_message(events.Paste(text))
+        await ui.settle()
+
+    async with cockpit() as ui:
+        for text in ("ssh node01 rm -f a\rls b", "ssh node01\rnode02", "drain node01\rundrain node02"):
+            await paste(text)
+            await ui.press("enter")
+            assert ("a second command begins" in ui.text(), handed, ui.act) == (True, [], "")
+        await paste("ssh node01 rm a\u00a0b")
+        assert ("U+00A0" in ui.text(), ui.main.prompt.input.value) == (True, "")
+        await paste("mark node02\rnode03\r")
+        await ui.press("enter")
+        assert ui.context.targets() == ("node02", "node03")
+        await paste("ssh node01 'rm -f a\r\tls b'")
+        assert "'rm -f a↵→ls b'" in ui.text()
+        await ui.press("enter")
+        await ui.settle(lambda: handed)
+        assert shlex.split(handed[0]) == ["ssh", "node01", "rm -f a\n\tls b"]
 
 
 async def test_the_repairs_are_found_by_their_plain_names(cockpit):

@@ -23,6 +23,7 @@ from plasmatui.ui.commands.synonyms import SYNONYMS
 from plasmatui.ui.context import app_of
 from plasmatui.ui.dialogs.base import ConfirmDialog
 from plasmatui.ui.screens.filtering import FilteringView
+from plasmatui.ui.shell_text import split_lines
 from plasmatui.ui.state.past import not_of_the_past
 from plasmatui.ui.terminal.bell import WAYS
 from plasmatui.units import Zone
@@ -69,14 +70,32 @@ class CommandLine:
         """Run a command. Return the error, "" on success. `nodes`: instead of the marked ones."""
         marked = nodes or (self._context.targets() if self._context.marks else ())
         try:
-            words = shlex.split(text)
-            if words[:1] == ["plasmatui"]:  # pasted from a remedy or a page
-                del words[0]
-            if words:
+            if words := self._words(text):
                 self._run(words[0], words[1:], marked)
         except ValueError as error:
             return str(error)
         return ""
+
+    def _words(self, text: str) -> list[str]:
+        """Further lines would be further commands in a shell. Only a column of nodes continues the first line."""
+        words, *further = split_lines(text) or [[]]
+        if words[:1] == ["plasmatui"]:  # pasted from a remedy or a page
+            del words[0]
+        for line in further:
+            if words[:1] == ["ssh"] or not self._names_nodes(line[0]):
+                raise ValueError(
+                    f"Nothing was run, because a second command begins at {shown(line[0], 20)!r}. "
+                    "Put a script of several lines in quotes."
+                )
+            words += line
+        return words
+
+    def _names_nodes(self, word: str) -> bool:
+        try:
+            nodes_of(self._context, [word])
+        except ValueError:
+            return False
+        return True
 
     def _run(self, name: str, words: list[str], marked: Sequence[str]) -> None:
         if name not in self._names:
@@ -109,13 +128,11 @@ class CommandLine:
 
     def _is_program(self, word: str) -> bool:
         """Whether the word after `ssh` is neither an option nor meant as nodes."""
-        try:
-            nodes_of(self._context, [word])
-        except ValueError:
-            stems = {name.rstrip("0123456789") for name in self._context.store.nodes}
-            is_mistyped_node = word.partition("[")[0].rstrip("0123456789") in stems
-            return not is_mistyped_node and not word.startswith(("-", "@"))
-        return False
+        if self._names_nodes(word):
+            return False
+        stems = {name.rstrip("0123456789") for name in self._context.store.nodes}
+        is_mistyped_node = word.partition("[")[0].rstrip("0123456789") in stems
+        return not is_mistyped_node and not word.startswith(("-", "@"))
 
     def _hand_over(self, call: Call) -> None:
         from plasmatui.ui.dialogs.command import CommandDialog
@@ -127,7 +144,8 @@ class CommandLine:
         if self._context.store.past is not None:
             raise ValueError(not_of_the_past(self._context.store.past))
         if call.needs_question and not self._context.read_only:
-            lines = (f"plasmatui {shlex.join(call.words)}", "It will not ask again, and no guard applies.")
+            command = f"plasmatui {shlex.join(call.words)}".expandtabs()
+            lines = (*command.split("\n"), "It will not ask again, and no guard applies.")
             self._main.app.push_screen(ConfirmDialog("Run this command", lines, 2, yes="run it"), answered)
         else:
             answered(True)

@@ -124,7 +124,7 @@ class NodeActions:
             return ""
 
         if targets:
-            self._main.ask(PromptUse(f"run on {shown(fold(targets), 30)}: ", accept))
+            self._main.ask(PromptUse(f"run on {shown(fold(targets), 30)}: ", accept, is_command=True))
         else:
             self._main.tell("no node is marked or under the cursor", "warning")
 

@@ -10,6 +10,7 @@ from textual import events
 from textual.widget import Widget
 
 from plasmatui.base.launch import own_command
+from plasmatui.model.command import escaped
 from plasmatui.ui.console.vt import Vt
 from plasmatui.ui.dialogs.base import Dialog
 from plasmatui.ui.lines import Line
@@ -38,7 +39,7 @@ class CommandDialog(Dialog[None]):
     """The output passes through the emulator of the consoles, so no node can send codes to the user's terminal."""
 
     def __init__(self, words: Sequence[str]) -> None:
-        super().__init__(f"plasmatui {shlex.join(words)}")
+        super().__init__(f"plasmatui {escaped(shlex.join(words))}")
         width, height = self.app.size
         self.output = ConsoleView(vt=Vt(width, max(height - _BARS, 2)))
         self._keys = Line()

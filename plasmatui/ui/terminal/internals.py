@@ -14,8 +14,10 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from typing import Any
 
+from rich.cells import cell_len
 from rich.color import ColorSystem
 from rich.console import COLOR_SYSTEMS, Console, RenderableType
+from rich.text import Text
 from textual import events
 from textual._compositor import ChopsUpdate, Compositor, CompositorUpdate, LayoutUpdate
 from textual._xterm_parser import XTermParser
@@ -297,6 +299,19 @@ class TypedInput(Input):
 
     def action_paste(self) -> None:
         """Ignore the paste."""
+
+
+class ShownInput(Input):
+    """An input whose value may have line breaks and tabs. Each is shown as a sign of one cell."""
+
+    _SIGNS = str.maketrans("\n\t", "↵→")
+
+    @property
+    def _value(self) -> Text:
+        return Text(self.value.translate(self._SIGNS), no_wrap=True, overflow="ignore", end="")
+
+    def _position_to_cell(self, position: int) -> int:
+        return cell_len(self.value[:position].translate(self._SIGNS))
 
 
 def forget_lines(widget: Widget) -> None:

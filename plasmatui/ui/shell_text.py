@@ -1,0 +1,84 @@
+"""Text that was written for a shell, and is typed or pasted here. It keeps its meaning, or is refused."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+LONGEST: Final = 20_000
+"""Most characters of a paste."""
+
+_PIECE: Final = re.compile(
+    r"""(?P<continued>\\\n)
+    | (?P<line_break>\n)
+    | (?P<blank>[ \t]+)
+    | \$'(?P<ansi_c>(?:\\.|[^'\\])*)'
+    | '(?P<single>[^']*)'
+    | "(?P<double>(?:\\.|[^"\\])*)"
+    | \\(?P<escaped>.)
+    | (?P<plain>[^'"\\])
+    | (?P<open>.)""",
+    re.VERBOSE | re.DOTALL,
+)
+"""bash(1), "QUOTING"."""
+
+_ANSI_C: Final = {b"n": b"\n", b"t": b"\t", b"\\": b"\\", b"'": b"'", b'"': b'"'}
+
+
+def pasted_command(text: str) -> str:
+    """Return a paste with line feeds. Terminals send its line breaks as carriage returns.
+
+    Raises:
+        ValueError: it is too long, or has a character that could not be shown.
+    """
+    if len(text) > LONGEST:
+        raise ValueError(f"Nothing was pasted, because the text has more than {LONGEST} characters.")
+    text = re.sub(r"\r\n?", "\n", text)
+    for character in text:
+        if not character.isprintable() and character not in "\n\t":
+            raise ValueError(
+                f"Nothing was pasted, because the text has the invisible character U+{ord(character):04X}."
+            )
+    return text
+
+
+def split_lines(text: str) -> list[list[str]]:
+    """Return the words of each line that has some. Unlike `shlex`, this tells a line break from a blank, and reads
+    continued lines and the form `$'...'`, in which we show a command of several lines.
+
+    Raises:
+        ValueError: a quote is not closed, or an escape is not known.
+    """
+    lines: list[list[str]] = [[]]
+    is_in_word = False
+    for piece in _PIECE.finditer(text):
+        kind = piece.lastgroup or ""
+        if kind == "open":
+            raise ValueError("No escaped character" if piece[0] == "\\" else "No closing quotation")
+        if kind == "line_break":
+            lines.append([])
+        if kind in ("line_break", "blank"):
+            is_in_word = False
+        elif kind != "continued":
+            if not is_in_word:
+                lines[-1].append("")
+            is_in_word = True
+            lines[-1][-1] += _unquoted(kind, piece[kind])
+    return [words for words in lines if words]
+
+
+def _unquoted(kind: str, text: str) -> str:
+    if kind == "double":
+        return re.sub(r'\\(?:\n|([$`"\\]))', r"\1", text)
+    if kind == "ansi_c":
+        return re.sub(rb"(?s)\\(?:([0-3][0-7]{2})|(.))", _ansi_c_escape, text.encode()).decode()
+    return text
+
+
+def _ansi_c_escape(found: re.Match[bytes]) -> bytes:
+    octal, letter = found.groups()
+    if octal is not None:
+        return bytes((int(octal, 8),))
+    if letter not in _ANSI_C:
+        raise ValueError(r"In $'...', only \n, \t, \\, a quote and three octal digits may follow a backslash.")
+    return _ANSI_C[letter]

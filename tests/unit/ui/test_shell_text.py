@@ -1,0 +1,48 @@
+"""Text for a shell keeps its meaning on the `:` line, or is refused."""
+
+import subprocess
+
+import pytest
+
+from plasmatui.model.operation import RebootOrder
+from plasmatui.model.order import command_line
+from plasmatui.ui.shell_text import pasted_command, split_lines
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "a 'rm -f x\nls y' ''",
+        "a \\\n  b\\\nc 'd\\\ne' \"f\\\ng\"",
+        r"""a\ b "\$x \` \" \\ \n"'c'd""",
+        "a\tb \n",
+    ],
+)
+def test_words_are_those_of_a_shell(line):
+    printed = subprocess.check_output(["sh", "-c", f"printf '%s\\0' {line}"], text=True)
+    assert split_lines(line) == [printed.split("\0")[:-1]]
+
+
+def test_line_break_outside_quotes_begins_another_line():
+    assert split_lines("rm -f a\n\nls b") == [["rm", "-f", "a"], ["ls", "b"]]
+
+
+def test_command_line_of_a_plan_gives_the_same_command():
+    command = "printf 'é\\n'\n\ttrue \u202e"
+    assert split_lines(command_line(RebootOrder(run=command), "n1")) == [["reboot", "n1", "--run", command]]
+
+
+@pytest.mark.parametrize("line", ["a 'b", 'a "b', "a \\", "a $'b", r"a $'\x41'", r"a $'\377'"])
+def test_what_is_not_understood_is_refused(line):
+    with pytest.raises(ValueError, match=r"No |only|decode"):
+        split_lines(line)
+
+
+def test_paste_keeps_its_lines_and_tabs():
+    assert pasted_command("a\r\tb\r\nc\n") == "a\n\tb\nc\n"
+
+
+@pytest.mark.parametrize("text", ["rm a\u00a0b", "a\x1b[2Kb", "a\u2028b", "x" * 20_001], ids=range(4))
+def test_paste_that_would_have_to_be_changed_is_refused(text):
+    with pytest.raises(ValueError, match="Nothing was pasted"):
+        pasted_command(text)
