@@ -35,6 +35,7 @@ _MAC = re.compile(r'"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"')
 _SOURCE = re.compile(rf"# {GENERATED} from ([^/\n]+)\. Do not edit")
 _YIELDS = re.compile(r"\bpreference\s*=\s*lib\.mkOverride\b")
 _SMARTCTL = "# plasmatui reads the disks' health with smartctl."
+_POOL_BY_PARTITION = "# A disk without a serial number has no name in /dev/disk/by-id"
 _HOST_ID = re.compile(r'\bnetworking\.hostId = "([0-9a-f]{8})"')
 
 
@@ -82,6 +83,10 @@ class Deployed:
     def host_id_of(self, node: str) -> str:
         """Return the id under which a node imports its ZFS pool, or ""."""
         return found[1] if (found := _HOST_ID.search(self.configurations.get(node, ""))) else ""
+
+    def seeks_pool_by_id(self, node: str) -> bool:
+        """Whether a node was generated for ZFS without `boot.zfs.devNodes`. It stays so, since that may work."""
+        return bool(self.host_id_of(node)) and _POOL_BY_PARTITION not in self.configurations[node]
 
 
 def look(directory: Path | None) -> Deployed:

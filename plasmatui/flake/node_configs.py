@@ -21,6 +21,7 @@ from plasmatui.inventory.disk_layouts import host_id, layout_of, misfit
 from plasmatui.inventory.interfaces import has_address
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
 from plasmatui.model.node import Node
+from plasmatui.nix.disks.disks import LASTING
 from plasmatui.pxe.render.arguments import consoles
 from plasmatui.pxe.render.earlier import DEFAULTS_LINE, SSH_UNLOCK, Kept, defaults_of, find_kept, static_address
 from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
@@ -166,6 +167,7 @@ def _configuration(
     netdevs, networks = networkd(inventory, node, static_address(inventory, node, kept))
     services = {name: _has_module(inventory, name, kept) for name in _services(inventory, node)}
     yields = known_as not in deployed.strict
+    has_disk_ids = all(disk.startswith(LASTING) for disk in node.disks)
     return fill(
         NIX,
         "configuration.nix.j2",
@@ -186,6 +188,7 @@ def _configuration(
         rules=_rules(inventory, node),
         syslog=inventory.policy.syslog,
         host_id=deployed.host_id_of(known_as) or host_id(node.name) if layout == "zfs" else "",
+        pool_by_partition=not has_disk_ids and not deployed.seeks_pool_by_id(known_as),
         mirrored=layout == "raid1" or "mirrorBoot = true" in disko,
         user=user if user != "root" else "",
         sudo=sudo,

@@ -13,7 +13,7 @@ import msgspec
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.nix import derivations, hidden_networks, keyplaces, reachability
 from plasmatui.nix import networks as nix_networks
-from plasmatui.nix.disks import layout
+from plasmatui.nix.disks import layout, pools
 from plasmatui.nix.disks.diskscript import asks, keys_in
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.evaluation import options_function
@@ -59,6 +59,7 @@ in {
   kernel = known "" (boot.kernelPackages.kernel.version or "");
   networks = known null (NETWORKS config);
   access = known null (ACCESS config);
+  pool_folders = known { } (POOLS config);
   reads = if config ? sops || config ? age then [ ] else b.concatMap read [ NAMES ];
 }"""
 # nix prints attributes in the order of their names, so the layout's error comes before that of a missing script.
@@ -80,6 +81,7 @@ class Configuration(msgspec.Struct, frozen=True):
         options: the values of `keyplaces.OPTIONS` and `hidden_networks.OPTIONS`.
         networks: None if it may set up any network card.
         access: its network and its sshd; None when not known.
+        pool_folders: where it looks for each ZFS pool that its boot needs.
         to_build, toplevel: the derivations of the system and of disko's script, and the system's path, if asked for.
     """
 
@@ -97,6 +99,7 @@ class Configuration(msgspec.Struct, frozen=True):
     toplevel: Annotated[str, msgspec.Meta(pattern=r"^/\S+$")] = ""
     kernel: str = ""
     access: reachability.Access | None = None
+    pool_folders: dict[str, str] = {}
 
     def lets_in(self, user: str) -> str | None:
         """Return the keys that may log in as a user, in the form of authorized_keys; None if they come from another
@@ -139,7 +142,7 @@ def configuration_argv(nix: str, at: Location, services: Iterable[str], *, syste
     NixOS with the same name, `settings` may be a renamed option, and reading that aborts the evaluation.
     With `system`, the whole system is evaluated too, so that its build needs no evaluation of its own."""
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
-    apply = _APPLY.replace("LAYOUT", layout.APPLY).replace("NAMES", names)
+    apply = _APPLY.replace("LAYOUT", layout.APPLY).replace("NAMES", names).replace("POOLS", pools.APPLY)
     apply = apply.replace("OPTIONS", options_function((*keyplaces.OPTIONS, *hidden_networks.OPTIONS)))
     apply = apply.replace("NETWORKS", nix_networks.APPLY).replace("ACCESS", reachability.APPLY)
     return (*apply_argv(nix, at, apply + _SYSTEM), *JSON_LOG) if system else apply_argv(nix, at, apply)

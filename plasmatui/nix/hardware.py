@@ -7,12 +7,14 @@ network cards, and the firmware's mode, are read from /sys.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 import msgspec
 
 from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.disks.disks import Disk
+from plasmatui.nix.disks.pools import pool_obstacles
 from plasmatui.text import clean_line
 
 GENERATED_ARGV: Final = ("nixos-generate-config", "--no-filesystems", "--show-hardware-config")
@@ -152,12 +154,15 @@ def module(node: str, generated: str, hardware: Hardware) -> str:
     return _MODULE.format(mark=MARK, node=node, generated=text.strip(), modules=quoted)
 
 
-def obstacles(configuration: Configuration, hardware: Hardware, disks: Collection[str]) -> Iterator[str]:
+def obstacles(
+    configuration: Configuration, hardware: Hardware, disks: Collection[str], there: Sequence[Disk] = ()
+) -> Iterator[str]:
     """Return the reasons why the machine could not boot the system.
 
     Args:
-        disks: kernel names of the disks to install on.
+        disks: kernel names of the disks to install on. there: the machine's disks, as far as they are known.
     """
+    yield from pool_obstacles(configuration.pool_folders, configuration.layout, there)
     if hardware.uefi is False and configuration.loader in ("systemd-boot", "grub-efi"):
         yield f"it boots by BIOS, and the configuration's boot loader ({configuration.loader}) needs UEFI"
     if hardware.uefi and configuration.loader == "grub-bios":
@@ -169,9 +174,9 @@ def obstacles(configuration: Configuration, hardware: Hardware, disks: Collectio
             "an installer with an older kernel (for --kexec, name its image in install.kexec)"
         )
     if configuration.modules:
-        there = {name.replace("-", "_") for name in configuration.modules}
+        in_initrd = {name.replace("-", "_") for name in configuration.modules}
         needed = dict.fromkeys(driver for disk in disks for driver in hardware.disks.get(disk, ()))
-        if missing := [driver for driver in needed if driver.replace("-", "_") not in there]:
+        if missing := [driver for driver in needed if driver.replace("-", "_") not in in_initrd]:
             yield (
                 f"its disk needs {', '.join(missing)}, which the initrd lacks: add it to "
                 "boot.initrd.availableKernelModules"

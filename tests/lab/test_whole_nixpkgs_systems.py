@@ -11,6 +11,8 @@ from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
+from plasmatui.nix.disks.disks import Disk
+from plasmatui.nix.disks.pools import pool_obstacles
 from plasmatui.nix.flake import Location
 from plasmatui.nix.networks import APPLY as NETWORKS
 from plasmatui.nix.reachability import APPLY as ACCESS
@@ -195,3 +197,17 @@ def test_scripted_networking_of_an_own_flake_is_understood(evaluate):  # noqa: F
     found = evaluate(f"let b = builtins; in map {ACCESS} [ {' '.join(systems)} ]")
     right, wrong = (obstacles(msgspec.convert(each, Access), ROUTED, "root") for each in found)
     assert (right, ["through 198.51.100.2" in each.text for each in wrong]) == ([], [True])
+
+
+def test_pool_on_a_disk_without_a_serial_number_is_found_or_named(evaluate, tmp_path):  # noqa: F811
+    node = '{profile: pool, mac: "52:54:00:00:00:01", disks: [/dev/vda]}'
+    rendered(
+        tmp_path,
+        f"{INVENTORY.partition('profiles:')[0]}profiles: {{pool: {{disk_layout: zfs}}}}\nnodes: {{n1: {node}}}",
+    )
+    query = configuration_argv("nix", Location("", ()), ())[-1]
+    found = evaluate(f"""map (module: ({query}) (rendered.n1.extendModules {{ modules = [ module ]; }}).config)
+      [ {{ }} ({{ options, ... }}: {{ boot.zfs.devNodes = options.boot.zfs.devNodes.default; }}) ]""")
+    systems = [parse_configuration(json.dumps(each).encode()) for each in found]
+    lost = [list(pool_obstacles(each.pool_folders, each.layout, [Disk("vda", "/dev/vda")])) for each in systems]
+    assert [len(each) for each in lost] == [0, 1]

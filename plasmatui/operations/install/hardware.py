@@ -6,7 +6,7 @@ The file `nodes/NODE/hardware.nix` is written only if the flake imports it, as a
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -18,6 +18,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.model.system import Disk
 from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.hardware import GENERATED_ARGV, HARDWARE_ARGV, MARK, Hardware, module, obstacles, parse_hardware
 from plasmatui.operations.install.reachable import check_card
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeLeftError
@@ -98,12 +99,14 @@ async def running_hardware(node: str, site: Site, disks: Iterable[Disk]) -> str:
     return note(seen, [disk.path.rpartition("/")[2] for disk in disks], inventory.nodes[node].macs)
 
 
-def doubts(node: str, configuration: Configuration, seen: Seen, disks: Collection[str]) -> tuple[str, ...]:
+def doubts(
+    node: str, configuration: Configuration, seen: Seen, disks: Collection[str], there: Sequence[nix_disks.Disk] = ()
+) -> tuple[str, ...]:
     """Return for a plan why the machine might not boot the system that will be built."""
     if seen.file is not None:
         configuration = _with(configuration, seen)
     return tuple(
-        f"{node} would not boot the new system: {why}" for why in obstacles(configuration, seen.hardware, disks)
+        f"{node} would not boot the new system: {why}" for why in obstacles(configuration, seen.hardware, disks, there)
     )
 
 
@@ -153,7 +156,13 @@ async def before_build(work: NodeWork) -> None:
         work.log(f"its hardware cannot be read yet: {error.message}")
 
 
-async def check_hardware(work: NodeWork, configuration: Configuration, disks: Collection[str], seen: Seen) -> None:
+async def check_hardware(
+    work: NodeWork,
+    configuration: Configuration,
+    disks: Collection[str],
+    seen: Seen,
+    there: Sequence[nix_disks.Disk] = (),
+) -> None:
     """Check that the system can boot on the hardware, and can then be reached.
 
     Raises:
@@ -162,7 +171,7 @@ async def check_hardware(work: NodeWork, configuration: Configuration, disks: Co
     """
     if not work.history.was_begun("disko"):
         check_card(work.site.inventory().nodes[work.node], configuration, seen.hardware)
-    found = tuple(obstacles(configuration, seen.hardware, disks))
+    found = tuple(obstacles(configuration, seen.hardware, disks, there))
     if found and not work.history.was_begun("disko"):
         answer = await work.ask(
             f"{work.node}: the new system would not boot: {'; '.join(found)}. Nothing was wiped",

@@ -137,7 +137,7 @@ async def look(order: InstallOrder, plans: tuple[NodePlan, ...], site: Site) -> 
         check_other_disks(plan.node, configuration.layout, there)
         check_card(site.inventory().nodes[plan.node], configuration, found.hardware)
         return (
-            *doubts(plan.node, configuration, found, _kernel_names(plan.disks)),
+            *doubts(plan.node, configuration, found, _kernel_names(plan.disks), there),
             *bios_warning(configuration, found.hardware, there),
         )
 
@@ -156,7 +156,8 @@ async def _look_at_running_systems(plans: tuple[NodePlan, ...], site: Site) -> t
             check_other_disks(plan.node, configuration.layout, running.disks)
         recorded = site.inventory().firmware.get(plan.node)
         firmware = Hardware(uefi=recorded == "uefi" if recorded else None)
-        unbootable = [f"it would not boot the new system: {why}" for why in obstacles(configuration, firmware, ())]
+        reasons = obstacles(configuration, firmware, (), running.disks)
+        unbootable = [f"it would not boot the new system: {why}" for why in reasons]
         return (*plan_notes(plan.node, configuration, running.connection), *unbootable)
 
     looked = await asyncio.gather(*(look_at_running(plan, site, running_systems) for plan in plans))
@@ -282,7 +283,7 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
         checked, disks = await work.look("check-disks", check)
         unchanged_disks = work.provided(lambda: why_disks_differ(work, layout, checked), has_waited=True)
         work.log("disks: " + "; ".join(disk.title for disk in disks))
-        prepared = await _fit(work, prepared, _kernel_names(disks))
+        prepared = await _fit(work, prepared, disks)
     await network_trial.try_network(work, prepared.configuration)
     calls = Calls(work, prepared.tools, prepared.built, prepared.source)
     with unchanged_disks:
@@ -303,7 +304,7 @@ async def _check_installer(work: NodeWork) -> None:
     await check_installer(work)
 
 
-async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[str, ...]) -> Prepared:
+async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[nix_disks.Disk, ...]) -> Prepared:
     """Write the machine's hardware, and what its boot has taught, into the configuration. Check the result, and build
     again if it has changed."""
     without = work.history.was_begun("install") and not work.history.was_begun("check-hardware")  # begun by 0.1.0
@@ -314,14 +315,14 @@ async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[str, ...]) -> Pr
     async def fit() -> Prepared:
         inventory = work.site.inventory()
         seen = await look_at(work.node, installer(work), inventory)
-        work.log(note(seen, disks, inventory.nodes[work.node].macs))
+        work.log(note(seen, _kernel_names(disks), inventory.nodes[work.node].macs))
         written = await take_in(work, seen)
         _, generated = await refresh_flake(work.site, wiping=[work.node])
         if generated:
             work.log(generated)
         changed = await add_hardware(work, written=written or bool(generated))
         configuration = await read_configuration(Nix.of(work)) if changed else prepared.configuration
-        await check_hardware(work, configuration, disks, seen)
+        await check_hardware(work, configuration, _kernel_names(disks), seen, disks)
         is_checked = work.is_planned("check-running") or work.history.was_begun("disko")
         if inventory.is_ssh_only(work.node) and not is_checked:
             await check_reachable(work, installer(work), configuration, has_trial=False)

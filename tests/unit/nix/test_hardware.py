@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.layout import Layout, Part
 from plasmatui.nix.hardware import HARDWARE_ARGV, Card, Hardware, module, obstacles, parse_hardware
 
@@ -111,3 +112,26 @@ def test_array_from_a_newer_linux_is_an_obstacle(installer, system, has_array, r
     layout = Layout(mdadm={"root": Part("mdadm")} if has_array else {})
     found = obstacles(Configuration(layout, kernel=system), parse_hardware(f"kernel {installer}"), ())
     assert any("linuxPackages_latest" in reason for reason in found) is refused
+
+
+POOL = Part("zfs", pool="rpool")
+
+
+@pytest.mark.parametrize(
+    ("folder", "content", "disk", "is_lost"),
+    [
+        ("/dev/disk/by-id", POOL, {}, True),
+        ("/dev/disk/by-id/", POOL, {"links": ("/dev/disk/by-path/pci-0000:00:05.0",)}, True),
+        ("/dev/disk/by-id", POOL, {"links": ("/dev/disk/by-id/virtio-A1",)}, False),
+        ("/dev/disk/by-id", POOL, {"serial": "A1"}, False),
+        ("/dev/disk/by-id", Part("luks", content=POOL), {}, False),
+        ("/dev/disk/by-id", Part("zfs", pool="spare"), {}, False),
+        ("/dev/disk/by-partuuid", POOL, {}, False),
+    ],
+)
+def test_pool_on_a_disk_without_a_name_in_its_folder_is_an_obstacle(folder, content, disk, is_lost):
+    table = Part("gpt", partitions={"boot": Part(), "zfs": Part(content=content)})
+    layout = Layout(disk={"main": Part("disk", "/dev/vda", content=table)})
+    there = [Disk("vda", "/dev/vda", **disk), Disk("vdb", "/dev/vdb")]
+    found = obstacles(Configuration(layout, pool_folders={"rpool": folder}), Hardware(), (), there)
+    assert any("boot.zfs.devNodes" in reason for reason in found) is is_lost

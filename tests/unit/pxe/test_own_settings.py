@@ -82,6 +82,22 @@ def test_only_a_node_that_is_generated_for_the_first_time_gets_smartctl(tmp_path
         assert "pkgs.smartmontools" in (inventory.parent / "flake/nodes/new/configuration.nix").read_text()
 
 
+def test_only_a_new_pool_on_disks_without_an_id_is_sought_by_its_partitions(tmp_path):
+    inventory = released_site(tmp_path, "0.5.0")
+    generate_again(load(inventory))
+    nodes, pooled = inventory.parent / "flake/nodes", load(inventory).nodes["n3"]
+    before = (nodes / "n3/configuration.nix").read_text()
+    replace_in(inventory, pooled.disks[0], "/dev/sda")
+    for number, disk in enumerate(("/dev/vda", "/dev/disk/by-id/virtio-A1")):
+        entry = f"{{mac: '52:54:00:00:09:0{number}', profile: {pooled.profile}, disks: [{disk}]}}"
+        replace_in(inventory, "nodes:\n", f"nodes:\n  new{number}: {entry}\n")
+    for _ in range(2):
+        generate_again(load(inventory))
+        assert (nodes / "n3/configuration.nix").read_text() == before
+        assert 'devNodes = preference "/dev/disk/by-partuuid"' in (nodes / "new0/configuration.nix").read_text()
+        assert "devNodes" not in (nodes / "new1/configuration.nix").read_text()
+
+
 def test_new_node_whose_file_was_rewritten_is_not_taken_for_an_earlier_one(files):
     replace_in(files.flake / CONFIGURATION, "preference", "mine")
     assert "built with the edits" in " ".join(generate_again(load(files.inventory), building=["n1"]))
