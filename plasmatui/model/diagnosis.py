@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 
 from plasmatui.model.expected import Expected
-from plasmatui.model.life_signs import LastScreen, LifeSigns
+from plasmatui.model.life_signs import LastScreen, LifeSigns, Passphrase
 
 
 class Cause(StrEnum):
@@ -19,6 +19,9 @@ class Cause(StrEnum):
     INSTALLER = auto()
     POSSIBLE_RESCUE = auto()
     HOSTERS_RESCUE = auto()
+    # What the node itself asks for outranks what its neighbours or its missing BMC suggest.
+    PASSPHRASE = auto()
+    PASSPHRASE_NOT_STORED = auto()
     # We cannot see the machine.
     SHARED_OUTAGE = auto()
     DOWN_AT_HOSTER = auto()
@@ -27,7 +30,6 @@ class Cause(StrEnum):
     # Power and boot.
     POWER = auto()
     CRASHES = auto()
-    PASSPHRASE = auto()
     BOOTING = auto()
     BUSY = auto()
     BOOT = auto()
@@ -121,6 +123,12 @@ class Evidence:
         is_heard_of = self.is_vouched_for or self.signs.refuses_connections or self.signs.console_moves
         return is_heard_of and self.boot is Boot.DONE
 
+    @property
+    def shows_own_state(self) -> bool:
+        """Whether a node without a login shows more than silence, so that nothing need be inferred from others."""
+        is_at_work = self.boot is Boot.OVERDUE and self.signs.console_moves
+        return self.signs.answers or is_at_work or self.boot in (Boot.RUNNING, Boot.STOPPED)
+
 
 def diagnose(seen: Evidence) -> Cause | None:
     """Return the first cause that applies, or None for a node that is well, or off on purpose."""
@@ -140,13 +148,14 @@ def diagnose(seen: Evidence) -> Cause | None:
         Cause.INSTALLER: runs_installer and seen.expected is not Expected.DRAINED,
         Cause.POSSIBLE_RESCUE: runs_installer or (lacks_login and seen.installer is Installer.LOADED),
         Cause.HOSTERS_RESCUE: seen.installer is Installer.OF_HOSTER,
-        Cause.SHARED_OUTAGE: lacks_login and bool(seen.signs.outage),
+        Cause.PASSPHRASE: seen.waits_for_passphrase and seen.signs.passphrase is not Passphrase.NOT_STORED,
+        Cause.PASSPHRASE_NOT_STORED: seen.waits_for_passphrase,
+        Cause.SHARED_OUTAGE: lacks_login and bool(seen.signs.outage) and not seen.shows_own_state,
         Cause.DOWN_AT_HOSTER: seen.is_rented and not seen.has_bmc and not seen.accepts_login,
         Cause.BOOT_WITHOUT_BMC: is_down and not seen.has_bmc and seen.boot is Boot.STOPPED,
         Cause.OUT_OF_REACH: is_down and not seen.has_bmc and not is_booting,
         Cause.POWER: seen.is_off,
         Cause.CRASHES: seen.keeps_restarting and seen.boot is not Boot.STOPPED,
-        Cause.PASSPHRASE: seen.waits_for_passphrase,
         Cause.BOOTING: is_booting and is_down,
         Cause.BUSY: is_down and seen.signs.console_moves,
         Cause.BOOT: is_down and seen.boot is Boot.STOPPED,

@@ -112,6 +112,7 @@ def evidence_of(state: NodeState, groups: Sequence[GroupState], now: float, *, i
         console_is_in_use=state.console.pen is not None,
         may_write_firmware=state.may_write_firmware,
         keeps_restarting=state.finding(KEEPS_RESTARTING) is not None,
+        waits_for_passphrase=state.signs.passphrase is not None,
         accepts_login=_accepts_login(state),
         is_vouched_for=votes or any(each.ready and each.kind != "plasmavmc" for each in state.facts.workloads),
         has_lost_storage=any(map(state.finding, OF_LOST_STORAGE)),

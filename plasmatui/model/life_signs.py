@@ -12,6 +12,15 @@ class LastScreen(StrEnum):
     SETUP = "setup"
 
 
+class Passphrase(StrEnum):
+    """Who can answer a node that asks for the passphrase of its disk."""
+
+    STORED = "stored"
+    """The site's secrets have it, or it has a hook `unlock`."""
+
+    NOT_STORED = "not-stored"
+
+
 class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
     """Silence alone proves nothing, so these signs are kept beside it.
 
@@ -22,6 +31,7 @@ class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
         console_moves: its console has printed lately, and later than the login or the boot has failed.
         outage: the same number for all nodes that fell silent together; 0 if it is not one of them.
         awaits_reading: a service has just failed or a login works again, and not all has been read since.
+        passphrase: no login works, and its console or its initrd asks for the passphrase of its disk.
     """
 
     is_silent: bool = False
@@ -31,3 +41,4 @@ class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
     last_screen: LastScreen | None = None
     outage: int = 0
     awaits_reading: bool = False
+    passphrase: Passphrase | None = None

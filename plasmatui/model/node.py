@@ -127,6 +127,7 @@ class StageState(msgspec.Struct, frozen=True):
         bytes, total: of the current transfer, None if not known.
         nothing_boots, resets_itself: as in `BootTimeline`.
         has_passed_error: its error is that of a network attempt, after which the disk's boot loader has started.
+        asks_for_passphrase: its console shows that prompt, and not yet that the boot went on.
     """
 
     stage: Stage
@@ -142,6 +143,7 @@ class StageState(msgspec.Struct, frozen=True):
     nothing_boots: bool = False
     has_passed_error: bool = False
     resets_itself: bool = False
+    asks_for_passphrase: bool = False
 
 
 class NodeLock(msgspec.Struct, frozen=True):

@@ -82,6 +82,7 @@ class Treatment:
 
 
 _ASK: Final = "Ask whether somebody works on it."
+_LOCKED: Final = "NODE waits for the passphrase of its disk."
 _IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows that it hangs."
 
 TREATMENTS: Final = {
@@ -110,6 +111,8 @@ TREATMENTS: Final = {
         RECOVER,
         repairs=(Repair.LAST_GOOD,),
     ),
+    Cause.PASSPHRASE: Treatment(_LOCKED, "Enter it on its console.", DOWN, RECOVER, True, (Repair.UNLOCK,)),
+    Cause.PASSPHRASE_NOT_STORED: Treatment(_LOCKED, "The site has not stored it, so enter it on its console.", DOWN),
     Cause.SHARED_OUTAGE: Treatment(
         "NODE fell silent together with other nodes.", f"Check the switch and the power feed. {_IF_DEAD}", TOGETHER
     ),
@@ -129,9 +132,6 @@ TREATMENTS: Final = {
         "NODE is off.", "Check its power supplies and its event log.", DOWN, POWER_ON, True, (Repair.POWER_ON,)
     ),
     Cause.CRASHES: Treatment("NODE restarts again and again.", findings=(KEEPS_RESTARTING,)),
-    Cause.PASSPHRASE: Treatment(
-        "NODE waits for the passphrase of its disk.", "Enter it on its console.", DOWN, RECOVER, True, (Repair.UNLOCK,)
-    ),
     Cause.BOOTING: Treatment("NODE is booting.", "Look at its console.", DOWN, repairs=(Repair.REBOOT,)),
     Cause.BUSY: Treatment(
         "The console of NODE still prints, as during a file system check.", f"Let it finish. {_IF_DEAD}", DOWN

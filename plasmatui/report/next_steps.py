@@ -132,6 +132,7 @@ class Situation:
         faults = [each for each in judge(state).faults if each.finding.id != "drain-ended" or state.is_drained]
         errors = [each for each in faults if each.finding.severity is Severity.ERROR]
         is_in_trouble = errors or state.name in self._last_failures or is_cordoned(state) or state.in_rescue
+        is_in_trouble = is_in_trouble or state.signs.passphrase is not None
         step = self._treatment(state) if is_in_trouble else None
         if step is None and errors:
             step = self._for_faults(state, errors)
@@ -154,7 +155,7 @@ class Situation:
     def _treatment(self, state: NodeState) -> NextStep | None:
         if not state.holds_system:
             return self._for_blank(state)
-        cause = diagnose(evidence_of(state, self.groups, self.now, is_rented=self._is_rented(state.name)))
+        cause = self._cause_of(state)
         if cause is None or (state.expected is Expected.DRAINED and not self._needs_help_while_drained(state, cause)):
             return None
         failure = None if state.operation else self._last_failures.get(state.name)
@@ -168,6 +169,9 @@ class Situation:
         if cause is Cause.OTHER_VOTERS and self._for_voters is not None:
             return self._for_voters
         return treatment_of(state, cause, self._last_failures.get(state.name), is_rented=self._is_rented(state.name))
+
+    def _cause_of(self, state: NodeState) -> Cause | None:
+        return diagnose(evidence_of(state, self.groups, self.now, is_rented=self._is_rented(state.name)))
 
     def _needs_help_while_drained(self, state: NodeState, cause: Cause) -> bool:
         """A drained node may be off, or in pieces. But an operation that has failed on it was meant to use it."""
@@ -203,7 +207,7 @@ class Situation:
     def _for_outages(self) -> dict[int, ByHand]:
         silent: dict[int, list[NodeState]] = {}
         for state in self.states.values():
-            if state.signs.outage:
+            if state.signs.outage and self._cause_of(state) is Cause.SHARED_OUTAGE:
                 silent.setdefault(state.signs.outage, []).append(state)
         treatment, steps = TREATMENTS[Cause.SHARED_OUTAGE], {}
         for outage, states in silent.items():

@@ -7,7 +7,7 @@ import pytest
 from plasmatui.model.diagnosis import Boot, Cause, Evidence, Installer, diagnose
 from plasmatui.model.expected import Expected
 from plasmatui.model.health import is_no_member
-from plasmatui.model.life_signs import LastScreen, LifeSigns
+from plasmatui.model.life_signs import LastScreen, LifeSigns, Passphrase
 from plasmatui.model.repairs import TREATMENTS, Repair
 from plasmatui.operations.members.condition import Condition
 
@@ -33,6 +33,14 @@ CASES = [
     (silent(installer=Installer.LOADED, boot=Boot.OVERDUE), Cause.POSSIBLE_RESCUE),
     (silent(installer=Installer.OF_HOSTER, is_rented=True, has_bmc=False), Cause.HOSTERS_RESCUE),
     (silent(outage=1), Cause.SHARED_OUTAGE),
+    (silent(outage=1, console_moves=True), Cause.SHARED_OUTAGE),
+    (silent(outage=1, boot=Boot.OVERDUE), Cause.SHARED_OUTAGE),
+    (silent(outage=1, boot=Boot.OVERDUE, console_moves=True), Cause.BUSY),
+    (silent(outage=1, boot=Boot.STOPPED), Cause.BOOT),
+    (silent(outage=1, answers=True), Cause.LOGIN),
+    (silent(outage=1, waits_for_passphrase=True), Cause.PASSPHRASE),
+    (silent(is_rented=True, has_bmc=False, waits_for_passphrase=True), Cause.PASSPHRASE),
+    (silent(waits_for_passphrase=True, passphrase=Passphrase.NOT_STORED), Cause.PASSPHRASE_NOT_STORED),
     (silent(outage=1, has_bmc=False), Cause.SHARED_OUTAGE),
     (silent(is_rented=True, has_bmc=False), Cause.DOWN_AT_HOSTER),
     (silent(boot=Boot.STOPPED, has_bmc=False), Cause.BOOT_WITHOUT_BMC),

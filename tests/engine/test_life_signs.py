@@ -5,11 +5,12 @@ import time
 
 import pytest
 import pytest_asyncio
+from msgspec.structs import replace
 
 from plasmatui.engine.health.life_signs import CONSOLE_PAUSE, CONVERGENCE, OUTDATED, READING, LifeSignWatch
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.model.expected import Expected
-from plasmatui.model.life_signs import LastScreen, LifeSigns
+from plasmatui.model.life_signs import LastScreen, LifeSigns, Passphrase
 from plasmatui.model.operation import RebootOrder
 from plasmatui.model.words import Lifecycle
 from tests.support.states import BOOTED, IN_INSTALLER, OFF, ON, STOPPED, States, booting, login
@@ -84,6 +85,18 @@ async def test_silence_with_a_cause_of_its_own_is_no_part_of_an_outage(site, fie
     for name in ("n1", "n2"):
         site.watch.login_failed(name)
     assert await site.outage() == []
+
+
+@pytest.mark.parametrize("has_console", [False, True])
+async def test_node_that_asks_for_its_passphrase_is_no_part_of_an_outage(site, has_console):
+    site.watch.can_unlock = lambda name: name == "n1"
+    for name in ("n1", "n2"):
+        assert site.signs(name, stage=replace(BOOTED, asks_for_passphrase=has_console)).passphrase is None
+        site.watch.login_failed(name, is_in_initrd=not has_console)
+    site.watch.login_failed("n3")
+    assert await site.outage() == []
+    assert [site[name].signs.passphrase for name in site.store.nodes] == [*Passphrase, None]
+    assert site.signs(power=OFF).passphrase is None
 
 
 async def test_login_that_was_denied_or_failed_long_ago_or_before_a_boot_is_no_part_of_an_outage(site):

@@ -295,6 +295,20 @@ def test_recover_unlocks_a_node_after_a_power_cut_or_names_the_passphrase(node, 
     assert node.machine.counters.orders == cuts
 
 
+def test_node_is_unlocked_after_a_power_cut_that_took_the_engine_and_a_neighbour_too(node):
+    rack, neighbour = node.rack, workers(node.rack, uefi=False)[0]
+    assert neighbour != node.name
+    node.unlock_over_ssh()
+    rack.stop_engine(signal.SIGKILL)
+    rack.rack.fault(neighbour, "network-down")
+    rack.rack.fault(node.name, "machine-down")
+    rack.do(rack.rack.rack.clear_faults(node.name, "machine-down"))
+    rack.do(asyncio.sleep(60))
+    rack.engine()
+    node.operator.ask(wire.LookSystems((neighbour,)))
+    node.assert_done(node.operator.start(RecoverOrder(), node.name))
+
+
 @pytest.mark.many
 def test_recover_opens_the_disk_for_the_last_good_generation(node):
     system = node.machine.system

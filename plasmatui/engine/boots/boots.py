@@ -438,6 +438,7 @@ class BootWatch:
         span = failed[-1] if failed else boot.stages[-1]
         since = span.begin if span.begin is not None else boot.begin or 0.0
         stage = StageState(span.stage, since, span.percent, span.usual, span.state, boot.outcome, boot.begin or 0.0)
+        stage = replace(stage, asks_for_passphrase=bool(boot.passphrase_prompt))
         if boot.outcome != "running":
             return replace(
                 stage,

@@ -26,8 +26,12 @@ class MonitoringForOperations:
     async def read_system(self, node: str) -> None:
         await self._read(node)
 
-    def login_failed(self, node: str, *, refuses_connections: bool, is_denied: bool) -> None:
-        self._signs().login_failed(node, refuses_connections=refuses_connections, is_denied=is_denied)
+    def login_failed(
+        self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False
+    ) -> None:
+        self._signs().login_failed(
+            node, refuses_connections=refuses_connections, is_denied=is_denied, is_in_initrd=is_in_initrd
+        )
 
     def login_worked(self, node: str) -> None:
         self._signs().login_worked(node)

@@ -18,7 +18,7 @@ from plasmatui.journal.memory import Memory
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.event import LifeSignsSeen
 from plasmatui.model.evidence import end_of_boot, failed_services
-from plasmatui.model.life_signs import LastScreen, LifeSigns
+from plasmatui.model.life_signs import LastScreen, LifeSigns, Passphrase
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.words import Power
@@ -60,6 +60,7 @@ class _Silence:
     confirmed: float = -math.inf
     refuses_connections: bool = False
     is_denied: bool = False
+    is_in_initrd: bool = False
     has_failed_operation: bool = False
     outage: int = 0
     had_fellows: float = -math.inf
@@ -90,6 +91,7 @@ class LifeSignWatch:
     Attributes:
         last_output: returns the monotonic seconds of the last bytes of a node's console.
         read_soon: asks monitoring to log in to a node.
+        can_unlock: whether the site has a way to open a node's disk.
     """
 
     def __init__(self, store: Store, memory: Memory, services_answer: Callable[[NodeState], bool]) -> None:
@@ -101,6 +103,7 @@ class LifeSignWatch:
         self._grouped = -math.inf
         self.last_output: Callable[[str], float] = lambda _: -math.inf
         self.read_soon: Callable[[str], None] = lambda _: None
+        self.can_unlock: Callable[[str], bool] = lambda _: False
         store.on_row.append(self._on_row)
 
     def _node(self, name: str) -> _Node:
@@ -114,6 +117,8 @@ class LifeSignWatch:
             self._set_screen(node, LastScreen.SHUTDOWN)
         elif signal.kind is SignalKind.CONSOLE_WAITS and signal.code == LastScreen.SETUP:
             self._set_screen(node, LastScreen.SETUP)
+        elif signal.kind is SignalKind.CONSOLE_WAITS and signal.code == "passphrase":
+            self.read_soon(node)  # a system that runs may ask too, for an optional disk
         elif signal.kind in _OF_A_BOOT:
             self._set_screen(node, None)
 
@@ -126,7 +131,9 @@ class LifeSignWatch:
         stored = self._memory.get(LAST_SCREEN + node)
         return next((each for each in LastScreen if each.encode() == stored), None) if stored else None
 
-    def login_failed(self, name: str, *, refuses_connections: bool = False, is_denied: bool = False) -> None:
+    def login_failed(
+        self, name: str, *, refuses_connections: bool = False, is_denied: bool = False, is_in_initrd: bool = False
+    ) -> None:
         if name not in self._store.states:
             return
         self._notice_changes(self._store.states[name])
@@ -137,6 +144,7 @@ class LifeSignWatch:
         node.silence.confirmed = time.monotonic()
         node.silence.refuses_connections = refuses_connections
         node.silence.is_denied = is_denied
+        node.silence.is_in_initrd = is_in_initrd
         self.observe(name)
 
     def login_worked(self, name: str) -> None:
@@ -227,14 +235,22 @@ class LifeSignWatch:
             return LifeSigns(console_moves=has_gone_on, last_screen=screen, awaits_reading=is_unread or is_back)
         failed = silence.latest if node.stopped is None else node.stopped + LAST_WORDS
         self._group()
+        passphrase = self._passphrase(state, silence)
         return LifeSigns(
-            is_silent=silence.has_failed_operation or bool(node.services),
+            is_silent=silence.has_failed_operation or bool(node.services) or passphrase is not None,
             answers=silence.is_denied or self._services_answer(state),
             refuses_connections=silence.refuses_connections,
             console_moves=printed > max(failed, now - CONSOLE_PAUSE),
             last_screen=screen,
-            outage=silence.outage if _is_unexplained(state) else 0,
+            outage=silence.outage if _is_unexplained(state) and passphrase is None else 0,
+            passphrase=passphrase,
         )
+
+    def _passphrase(self, state: NodeState, silence: _Silence) -> Passphrase | None:
+        is_on_console = state.stage is not None and state.stage.asks_for_passphrase
+        if state.power.value is Power.OFF or not (is_on_console or silence.is_in_initrd):
+            return None
+        return Passphrase.STORED if self.can_unlock(state.name) else Passphrase.NOT_STORED
 
     def _group(self) -> None:
         """Give the nodes whose silences may have begun together one number. Do it at most once a second."""
@@ -257,7 +273,7 @@ class LifeSignWatch:
             state, silence = self._store.states.get(name), node.silence
             if silence is None or silence.is_denied or silence.confirmed < max(node.moved, oldest):
                 continue
-            if state is not None and _is_unexplained(state):
+            if state is not None and _is_unexplained(state) and self._passphrase(state, silence) is None:
                 yield silence
 
 

@@ -84,6 +84,7 @@ class Machines:
         self.restarts = Restarts(store, memory)
         self._attempts = Attempts(store, memory)
         self.signs = LifeSignWatch(store, memory, self.services_answer)
+        self.signs.can_unlock = self._can_unlock
         store.on_row.append(self._on_row)
         self._failures: dict[tuple[str, str], _Failures] = {}
         self._cycling_until: dict[str, float] = {}  # monotonic seconds
@@ -109,6 +110,11 @@ class Machines:
     def installation(self, node: str) -> str:
         """Return a word that changes whenever an operation wipes the node."""
         return (self._memory.get(WIPED + node) or b"").decode(errors="replace")
+
+    def _can_unlock(self, node: str) -> bool:
+        from plasmatui.operations.members.unlock import can_unlock
+
+        return can_unlock(self._inventory(), node)
 
     def has_logged_in(self, node: str) -> bool:
         return bool(self._memory.get(LOGGED_IN + node))

@@ -81,19 +81,22 @@ FAILED_SHOWN: Final = 8
 _ROOMS: Final = (
     "plasmatui.remote.hosts",
     "plasmatui.cluster.join",
+    "plasmatui.operations.members.unlock",
 )
 
 
 @dataclass(frozen=True)
 class _Look:
     """The result of a check. Without a login there is no `examination`. `refused`: as opposed to being silent.
-    `login`: its monotonic seconds. `is_port_closed`: the machine has refused the connection."""
+    `login`: its monotonic seconds. `is_port_closed`: the machine has refused the connection.
+    `is_in_initrd`: its initrd asks for the passphrase."""
 
     system: NodeSystem
     examination: Examination | None = None
     refused: bool = False
     login: float = 0.0
     is_port_closed: bool = False
+    is_in_initrd: bool = False
 
 
 class SystemLooks:
@@ -316,6 +319,7 @@ class SystemLooks:
     async def _read(self, node: str, *, stay: bool) -> _Look:
         """`stay`: leave the connection open."""
         await self._import_rooms()
+        from plasmatui.operations.members.unlock import initrd_asks
         from plasmatui.remote.failures import ConnectError, Why
 
         was_connected = node in self._connected and self._connected[node].connected
@@ -328,7 +332,9 @@ class SystemLooks:
             hangs = error.id == "ssh-timeout" and not isinstance(error, ConnectError)
             problem = "it accepts a login, but its programs hang" if hangs else clean_line(error.message, 300)
             is_closed = isinstance(error, ConnectError) and error.why is Why.REFUSED
-            return _Look(NodeSystem(node, time.time(), problem=problem), refused=refused, is_port_closed=is_closed)
+            system = NodeSystem(node, time.time(), problem=problem)
+            is_in_initrd = node in self._store.nodes and await initrd_asks(node, self._inventory(), self._hosts)
+            return _Look(system, refused=refused, is_port_closed=is_closed, is_in_initrd=is_in_initrd)
         except TimeoutError:
             return _Look(NodeSystem(node, time.time(), problem=f"it did not answer within {NODE_LIMIT:.0f} s"))
 
@@ -347,7 +353,9 @@ class SystemLooks:
             system = msgspec.structs.replace(system, disks=self.disks.disks(node))
         self._store.node_system(system)
         if look.examination is None:
-            self._machines.signs.login_failed(node, refuses_connections=look.is_port_closed, is_denied=look.refused)
+            self._machines.signs.login_failed(
+                node, refuses_connections=look.is_port_closed, is_denied=look.refused, is_in_initrd=look.is_in_initrd
+            )
             self._login_failed(system, refused=look.refused)
         elif not self._store.states[node].runs_installer:
             recheck = self._examiner.take(node, look.examination)

@@ -104,7 +104,9 @@ class PlanChecks:
     def _commands(self) -> list[Run]:
         store = self._store
         states = store.states.values()
-        is_quiet = not store.failed and not any(each.findings or each.attempts or is_cordoned(each) for each in states)
+        is_quiet = not store.failed and not any(
+            each.findings or each.attempts or each.signs.passphrase or is_cordoned(each) for each in states
+        )
         return [] if is_quiet or not self._heard() else situation_of(store, self._cluster()).commands()
 
     def _basis(self, step: Run) -> object:

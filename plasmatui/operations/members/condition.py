@@ -139,8 +139,12 @@ async def observe(node: str, site: Site, *, with_storage: bool = True) -> Condit
     if ssh and not site.state(node).in_rescue:
         signs = await signs_of(node, site)
     if ssh and signs.life is not Life.ANSWERS:
-        is_denied = signs.life is Life.LOCKED
-        site.monitoring.login_failed(node, refuses_connections=signs.refuses_connections, is_denied=is_denied)
+        site.monitoring.login_failed(
+            node,
+            refuses_connections=signs.refuses_connections,
+            is_denied=signs.life is Life.LOCKED,
+            is_in_initrd=signs.life is Life.PASSPHRASE,
+        )
     if not ssh:
         site.monitoring.login_worked(node)
     if not ssh and with_storage and (units or ill or missed):
@@ -159,7 +163,6 @@ async def observe(node: str, site: Site, *, with_storage: bool = True) -> Condit
         boot=Boot.STOPPED if boot else Boot.RUNNING if is_booting(node, site) else known.boot,
         installer=installer,
         keeps_restarting=False,  # no reason to leave it down
-        waits_for_passphrase=signs.life is Life.PASSPHRASE,
         accepts_login=not ssh,
         is_vouched_for=is_vouched_for,
         default_is_broken=not ssh and await _default_is_broken(node, site),

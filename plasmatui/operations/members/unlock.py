@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import shlex
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -25,6 +25,7 @@ from plasmatui.workloads import hooks
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
+    from plasmatui.remote.hosts import Hosts
 
 INTERVAL: Final = 5.0
 
@@ -90,8 +91,8 @@ def can_unlock(inventory: Inventory, node: str) -> bool:
 
 
 @contextlib.asynccontextmanager
-async def _initrd_of(node: str, site: Site, keys: Keys) -> AsyncIterator[Host]:
-    host = site.hosts().initrd(node, keys.host_key, initrd.PORT)
+async def _initrd_of(node: str, hosts: Hosts, keys: Keys) -> AsyncIterator[Host]:
+    host = hosts.initrd(node, keys.host_key, initrd.PORT)
     try:
         yield host
     finally:
@@ -100,11 +101,16 @@ async def _initrd_of(node: str, site: Site, keys: Keys) -> AsyncIterator[Host]:
 
 async def is_in_initrd(node: str, site: Site) -> bool:
     """Whether the node's initrd answers on SSH and asks for the passphrase. This needs no console."""
-    if not has_keys(site.inventory(), node):
+    return await initrd_asks(node, site.inventory(), site.hosts)
+
+
+async def initrd_asks(node: str, inventory: Inventory, hosts: Callable[[], Hosts]) -> bool:
+    """The same for monitoring, which has no `Site`."""
+    if not has_keys(inventory, node):
         return False
     try:
-        keys = await asyncio.to_thread(read_keys, site.inventory(), node)
-        async with _initrd_of(node, site, keys) as host:
+        keys = await asyncio.to_thread(read_keys, inventory, node)
+        async with _initrd_of(node, hosts(), keys) as host:
             return (await host.run((initrd.COMMAND, "--asks"), limit=INTERVAL * 3)).status == 0
     except CommandError:
         return False
@@ -161,7 +167,7 @@ class Unlocker:
         keys = await asyncio.to_thread(read_keys, work.site.inventory(), work.node)
         if keys.passphrase == self._rejected:
             return
-        async with _initrd_of(work.node, work.site, keys) as host:
+        async with _initrd_of(work.node, work.site.hosts(), keys) as host:
             if (await host.run((initrd.COMMAND, "--asks"), limit=INTERVAL * 3)).status == initrd.NOT_ASKED:
                 return
             # Before the answer: the initrd may end, and sshd with it, as soon as the disk is open.

@@ -125,7 +125,9 @@ class Monitoring(Protocol):
     async def read_system(self, node: str) -> None:
         """Log in to a node now, and compare its storage and its units with what it should have."""
 
-    def login_failed(self, node: str, *, refuses_connections: bool, is_denied: bool) -> None:
+    def login_failed(
+        self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False
+    ) -> None:
         """Note a login that an operation has tried. See `LifeSigns`."""
 
     def login_worked(self, node: str) -> None:
@@ -144,7 +146,9 @@ class NoMonitoring:
     async def read_system(self, node: str) -> None:
         return None
 
-    def login_failed(self, node: str, *, refuses_connections: bool, is_denied: bool) -> None:
+    def login_failed(
+        self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False
+    ) -> None:
         return None
 
     def login_worked(self, node: str) -> None:
