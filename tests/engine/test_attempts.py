@@ -1,16 +1,18 @@
 """An attempt belongs to its cause, and counts until that is gone."""
 
 import asyncio
+import time
 
 import pytest
 import pytest_asyncio
 
 from plasmatui.engine.health.attempts import DAY, Attempts
 from plasmatui.model.diagnosis import Cause
-from plasmatui.model.operation import BootOrder, RecoverOrder
+from plasmatui.model.node import PowerState
+from plasmatui.model.operation import BootOrder, PowerOrder, RecoverOrder
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
-from plasmatui.model.words import Lifecycle
-from tests.support.states import DEAD_BMC, IN_INSTALLER, OFF, States
+from plasmatui.model.words import Lifecycle, PowerAction
+from tests.support.states import DEAD_BMC, IN_INSTALLER, OFF, ON, States
 
 RECOVER = RecoverOrder()
 
@@ -78,6 +80,26 @@ async def test_recover_without_its_installer_could_not_run(site, order, phase, s
 async def test_attempt_is_over_when_its_cause_is_gone_and_not_when_that_is_hidden(site, then, is_open):
     site.attempt()
     assert site.open_attempts(**then) == is_open
+
+
+@pytest.mark.parametrize("state", ["failed", "done"])
+async def test_attempt_has_helped_only_once_a_later_reading_says_so(site, state):
+    read_at, asked = [time.time() - 1], []
+    site.attempts.was_read_since = lambda _, since: read_at[0] >= since
+    site.attempts.read_soon = asked.append
+    site.set(findings=["service-silent"])
+    site.attempt(state)
+    assert (site.open_attempts(findings=[]), asked) == ([True], ["n1"])
+    read_at[0] = time.time()
+    assert site.open_attempts(findings=["service-silent"]) == [True]
+    assert site.open_attempts(findings=[]) == [False]
+
+
+async def test_power_on_has_helped_only_once_the_bmc_says_so(site):
+    site.set(findings=[], power=OFF)
+    site.attempt("done", PowerOrder(PowerAction.ON))
+    assert site.open_attempts(power=PowerState()) == [True]
+    assert site.open_attempts(power=ON) == [False]
 
 
 async def test_each_return_of_a_cause_is_remembered_for_a_day(site):

@@ -198,6 +198,18 @@ def test_no_command_is_proposed_against_a_colleagues_work(act):
         day.finish()
 
 
+@pytest.mark.many
+def test_recover_that_has_failed_counts_although_its_reboot_has_hidden_the_fault_for_a_while():
+    with new_day(1, Shape(has_voters=True)) as day:
+        site = day.site
+        day.story.mishap(lambda node: day.story.fault(node, "service-silent"), "node01")
+        day.story.wait(60)
+        assert site.type("recover node01 -y").code == 1
+        day.story.wait(120)
+        (step,) = day.owner.steps()
+        assert (step["kind"], "`recover` has not helped" in step["text"]) == ("by-hand", True)
+
+
 def test_staged_update_is_no_fault():
     with new_day(1, Shape()) as day:
         day.story.gets_a_staged_update("node01")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from typing import Final
 
 import msgspec
@@ -12,11 +13,11 @@ from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.diagnosis import Cause, diagnose
 from plasmatui.model.event import AttemptsChanged
-from plasmatui.model.evidence import evidence_of
+from plasmatui.model.evidence import evidence_of, unless_future
 from plasmatui.model.node import Attempt, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, RecoverOrder, order_words
 from plasmatui.model.step import Phase, PhaseState
-from plasmatui.model.words import OperationState
+from plasmatui.model.words import OperationState, Power
 
 ATTEMPTS: Final = "attempts:"
 """Journal key prefix, before a node's name."""
@@ -30,16 +31,26 @@ MOST: Final = 40
 _REFUSALS: Final = ("refused", "locked", "busy")
 """The planner is asked about these before each step, so they need not be remembered."""
 
+_OF_POWER: Final = (Cause.SHUT_DOWN, Cause.POWER)
+"""The BMC shows their end."""
+
 _DECODER: Final = msgspec.msgpack.Decoder(tuple[Attempt, ...])
 
 
 class Attempts:
-    """Keeps `NodeState.attempts`."""
+    """Keeps `NodeState.attempts`.
+
+    Attributes:
+        was_read_since: whether monitoring has read a node's system and services after a time in Unix seconds.
+        read_soon: asks it to.
+    """
 
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
         self._memory = memory
         self._causes: dict[tuple[int, str], Cause | None] = {}  # when each operation began on each node
+        self.was_read_since: Callable[[NodeState, float], bool] = lambda _, __: True
+        self.read_soon: Callable[[str], None] = lambda _: None
         store.on_row.append(self._on_row)
 
     def recall(self) -> None:
@@ -77,6 +88,8 @@ class Attempts:
         )
         others = (each for each in state.attempts if each.over or (each.words, each.cause) != (attempt.words, cause))
         self._set(row.node, (*others, attempt)[-MOST:])
+        if cause is not None:
+            self.read_soon(row.node)
 
     def observe(self, state: NodeState) -> None:
         """Close the attempts whose cause is gone, and forget the old ones."""
@@ -85,12 +98,22 @@ class Attempts:
         now, cause = time.time(), self._cause_of(state)
         is_blank = not state.holds_system and not state.runs_installer
         attempts = (
-            each if each.over or is_blank or _may_last(each.cause, cause) else replace(each, over=now)
+            replace(each, over=now) if not is_blank and self._has_just_helped(each, state, cause) else each
             for each in state.attempts
         )
         kept = tuple(each for each in attempts if _still_counts(each, state, now))
         if kept != state.attempts:
             self._set(state.name, kept)
+
+    def _has_just_helped(self, attempt: Attempt, state: NodeState, cause: Cause | None) -> bool:
+        """An operation excuses the faults of its node, so their absence shows nothing until it was read again."""
+        if attempt.over or _may_last(attempt.cause, cause):
+            return False
+        if attempt.cause is None:
+            return True
+        if attempt.cause in _OF_POWER:
+            return state.power.value is Power.ON
+        return self.was_read_since(state, unless_future(attempt.end, time.time()))
 
 
 def _could_run(record: OperationRecord, row: NodeRecord) -> bool:

@@ -380,6 +380,7 @@ class HealthWatch:
         self._raised.settle(node, SERVICE_FINDINGS, findings)
         if health is not state.health:
             self._store.tell(node, SOURCE, HealthSeen(health, reason(found) if health is not Health.UNKNOWN else ""))
+        self.machines.services_read(node)
         self.machines.judge(node)
         if has_come_up(state, health):
             self._store.tell(node, SOURCE, LifecycleChanged(Lifecycle.ACTIVE))

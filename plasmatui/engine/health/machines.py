@@ -27,6 +27,7 @@ from plasmatui.model.evidence import unless_future
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import (
+    ANSWERED,
     IN_INSTALLER,
     LOGIN_LOST,
     NODE_DOWN,
@@ -85,6 +86,9 @@ class Machines:
         self._attempts = Attempts(store, memory)
         self.signs = LifeSignWatch(store, memory, self.services_answer)
         self.signs.can_unlock = self._can_unlock
+        self._attempts.was_read_since = self._was_read_since
+        self._attempts.read_soon = lambda node: self.signs.read_soon(node)
+        self._services_read: dict[str, float] = {}  # Unix seconds
         store.on_row.append(self._on_row)
         self._failures: dict[tuple[str, str], _Failures] = {}
         self._cycling_until: dict[str, float] = {}  # monotonic seconds
@@ -181,6 +185,17 @@ class Machines:
         self.expectations.system_seen(node)
         for id_ in (LOGIN_LOST, NODE_DOWN, POWER_LOST):  # its BMC may be gone for good
             self.report(node, id_, ())
+
+    def services_read(self, node: str) -> None:
+        """Note a check of a node's services whose findings have been published."""
+        self._services_read[node] = time.time()
+
+    def _was_read_since(self, state: NodeState, since: float) -> bool:
+        system = self._store.systems.get(state.name)
+        has_read_system = system is not None and not system.problem and system.at >= since
+        has_read_services = self._services_read.get(state.name, 0.0) >= since
+        expects_services = self.has_services(state.name) and bool(self._memory.get(ANSWERED + state.name))
+        return (has_read_system or not self.expects_login(state)) and (has_read_services or not expects_services)
 
     def has_services(self, node: str) -> bool:
         profile = self._inventory().profiles.get(self._store.nodes[node].profile)
