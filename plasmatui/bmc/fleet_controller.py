@@ -15,6 +15,7 @@ from plasmatui.bmc.member import REFUSED, Clock, Member
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
+from plasmatui.model.power_report import PowerReport
 from plasmatui.model.words import Power, PowerAction
 
 T = TypeVar("T")
@@ -117,7 +118,7 @@ class FleetController:
         member = self._member
         if not member.up or self._clock.mono() < member.paused_until:
             return ()
-        member.background = asyncio.current_task()
+        member.background = task = asyncio.current_task()
         try:
             return await self._controller.sensors()
         except BmcError as error:
@@ -125,10 +126,28 @@ class FleetController:
                 member.failed(error)
             raise
         finally:
-            member.background = None
+            if member.background is task:
+                member.background = None
 
     async def sel(self) -> tuple[SelEntry, ...]:
         return await self._reading(self._controller.sel)
+
+    async def power_report(self, *, gives_way: bool = False) -> PowerReport:
+        member, task = self._member, asyncio.current_task()
+        self._begin()
+        if self._clock.mono() < member.paused_until:
+            raise BmcError("rejected", f"{member.node}: its BMC is not asked while its password is being changed")
+        if gives_way:
+            member.background = task
+        try:
+            return await retries.retried(self._controller.power_report)
+        except BmcError as error:
+            if error.id in REFUSED:  # a BMC that ignores the requests for its log is not broken
+                member.failed(error)
+            raise
+        finally:
+            if member.background is task:
+                member.background = None
 
     async def identity(self, *, full: bool = False) -> Identity:
         self._begin()

@@ -19,6 +19,7 @@ from plasmatui.inventory.inventory import PowerCommands
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
+from plasmatui.model.power_report import PowerReport
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
 
@@ -106,6 +107,9 @@ class ProgramPower:
 
     async def sel(self) -> tuple[SelEntry, ...]:
         return await self._other("there is no event log").sel()
+
+    async def power_report(self, *, gives_way: bool = False) -> PowerReport:
+        return await self._other("nothing says why it is off").power_report()
 
     async def identity(self, *, full: bool = False) -> Identity:
         if self._bmc is None and self._commands.uuid:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from plasmatui.bmc.consoles import BmcLine, ConsoleKeeper, Line, PoweredLine
-from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, target_of
+from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, OnFlags, target_of
 from plasmatui.bmc.fleet import Answer, Fleet
 from plasmatui.engine.backend import Backend
 from plasmatui.engine.ports import Keeper
@@ -21,7 +21,7 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice
-from plasmatui.model.event import BootDeviceSeen, BootProgressSeen, Event, Payload, PowerSeen
+from plasmatui.model.event import BootDeviceSeen, BootProgressSeen, Event, Payload, PowerSeen, RunningFlagsSeen
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
 
@@ -51,7 +51,13 @@ def line_of(node: str, console: BmcConsole, ssh: Ssh) -> Line:
 class ControllerMaker:
     """Creates the driver for a target. Drivers are imported on first use, so that the engine starts fast."""
 
-    def __init__(self, on_progress: Callable[[str, str], None] | None = None, tunnel: Tunnel | None = None) -> None:
+    def __init__(
+        self,
+        on_progress: Callable[[str, str], None] | None = None,
+        tunnel: Tunnel | None = None,
+        on_running_flags: OnFlags | None = None,
+    ) -> None:
+        self._on_running_flags = on_running_flags
         self._on_progress, self._tunnel = on_progress, tunnel
         self._redfish: Callable[[BmcTarget], Controller] | None = None
 
@@ -72,9 +78,11 @@ class ControllerMaker:
         if target.driver == "pyghmi":
             from plasmatui.bmc.ipmi.pyghmi_driver import PyghmiController
 
-            return PyghmiController(target)
+            pyghmi = PyghmiController(target)
+            pyghmi.on_running_flags = self._on_running_flags
+            return pyghmi
         if target.driver != "redfish":
-            return _ipmi(target)
+            return _ipmi(target, self._on_running_flags)
         if self._redfish is None:
             from plasmatui.bmc.redfish.controller import RedfishController
             from plasmatui.bmc.redfish.sessions import Sessions
@@ -82,15 +90,23 @@ class ControllerMaker:
 
             contexts, sessions = TlsContexts(), Sessions()
             self._redfish = lambda each: RedfishController(
-                each, tls=contexts, sessions=sessions, ipmi=_ipmi, on_progress=self._on_progress, tunnel=self._tunnel
+                each,
+                tls=contexts,
+                sessions=sessions,
+                ipmi=_ipmi,
+                on_progress=self._on_progress,
+                tunnel=self._tunnel,
+                on_running_flags=self._on_running_flags,
             )
         return self._redfish(target)
 
 
-def _ipmi(target: BmcTarget) -> Controller:
+def _ipmi(target: BmcTarget, on_running_flags: OnFlags | None = None) -> Controller:
     from plasmatui.bmc.ipmi.controller import IpmiController
 
-    return IpmiController(target)
+    controller = IpmiController(target)
+    controller.on_running_flags = on_running_flags
+    return controller
 
 
 class Devices:
@@ -103,7 +119,11 @@ class Devices:
         self._with_bmc = frozenset(inventory.with_power)
         self._consoles, self._ssh = inventory.consoles, inventory.ssh
         self._tunnels: Tunnels | None = None
-        make = ControllerMaker(lambda node, state: self._tell(node, BootProgressSeen(state)), self._tunnel)
+        make = ControllerMaker(
+            lambda node, state: self._tell(node, BootProgressSeen(state)),
+            self._tunnel,
+            lambda node, flags: self._tell(node, RunningFlagsSeen(flags)),
+        )
         self._fleet = Fleet(_targets(inventory), make, self._from_fleet)
         self._lines: dict[str, Line] = {}
         self._on_console = on_console

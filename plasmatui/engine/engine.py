@@ -26,6 +26,7 @@ from plasmatui.engine.health.silencing import Silencing
 from plasmatui.engine.health.system_looks import SystemLooks
 from plasmatui.engine.health.systems import Systems
 from plasmatui.engine.health.undeclared import UndeclaredMembers
+from plasmatui.engine.health.why_off import WhyOffWatch
 from plasmatui.engine.health.workloads import WorkloadWatch
 from plasmatui.engine.identity.belongings import Belongings
 from plasmatui.engine.identity.known import KnownMachines
@@ -81,7 +82,7 @@ from plasmatui.journal.past import PastJournal
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.boot import Signal
-from plasmatui.model.event import AuditLine, ConsoleChanged, Event, LifecycleChanged
+from plasmatui.model.event import AuditLine, ConsoleChanged, Event, LifecycleChanged, RunningFlagsSeen
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin, Pace
 from plasmatui.model.rows import KEPT_OPERATIONS
@@ -227,7 +228,10 @@ class Engine:
             console=self._consoles.tail,
             console_until=self._consoles.until,
             monitoring=MonitoringForOperations(
-                self._store, lambda: self._health.machines.signs, lambda node: self._looks.look(node)
+                self._store,
+                lambda: self._health.machines.signs,
+                lambda node: self._looks.look(node),
+                lambda node: self._why_off.read(node),
             ),
         )
         self._runner = Runner(site, locks, pace=self._pace, first_number=numbers.operation + 1)
@@ -267,6 +271,8 @@ class Engine:
         )
         self._notifier = Notifier(self._store, self._memory, in_use, machines, LastHook(paths))
         self._hardware = HardwareWatch(self._store, in_use, machines, self._backend.query)
+        self._why_off = WhyOffWatch(self._store, self._memory, machines, self._backend.controller)
+        self._hardware.on_temperatures = self._why_off.temperatures_read
         self._looks = SystemLooks(self._store, in_use, lambda: self._systems.hosts, machines, self._hardware.check)
         checks = ChecksRequests(
             self._store,
@@ -391,6 +397,7 @@ class Engine:
         await self._forwarder.retarget(self._inventory.current.policy.syslog)
         await self._belongings.follow(self._inventory.latest, self._inventory.current)
         self._heritage.recall()
+        self._why_off.recall(self._heritage.away)
         self._installed.recall()
         self._failed.recall()
         self._health.machines.recall()
@@ -420,6 +427,7 @@ class Engine:
         self._tasks.spawn(self._workloads.run(), "workloads")
         self._tasks.spawn(self._looks.run(self._is_heard), "looks at systems")
         self._tasks.spawn(self._hardware.rounds.run(self._is_heard), "sensors")
+        self._tasks.spawn(self._why_off.run(), "why machines are off")
         self._tasks.spawn(self._plan_checks.run(), "plan checks")
         self._tasks.spawn(self._notifier.collect(), "messages")
         self._tasks.spawn(self._notifier.deliver(), "hook notify")
@@ -629,8 +637,13 @@ class Engine:
         if isinstance(event.payload, ConsoleChanged):
             self._consoles.on_state(event.node, event.payload.state)
             self._heritage.on_console(event.node, event.payload.state)
+        elif isinstance(event.payload, RunningFlagsSeen):
+            self._why_off.runs_with(event.node, event.payload.flags)
         else:
+            before = self._store.states.get(event.node)
             self._store.apply(event)
+            if before is not None and before.power != self._store.states[event.node].power:
+                self._why_off.power_changed(event.node)
 
     def _bare_nodes(self) -> UndeclaredMembers:
         async def power(node: str) -> Power:

@@ -19,6 +19,8 @@ from plasmatui.model.node import (
     StageState,
 )
 from plasmatui.model.operation import NodeRecord
+from plasmatui.model.power_report import ChassisFlag
+from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power
 
 
@@ -49,6 +51,16 @@ class BootProgressSeen(msgspec.Struct, frozen=True, tag="boot-progress"):
     """The BMC reports a new step of the machine's start, in words: "memory initialization started"."""
 
     state: str
+
+
+class RunningFlagsSeen(msgspec.Struct, frozen=True, tag="running-flags"):
+    """The flags that the BMC reports while its machine runs. They change no state, and are not stored as an event."""
+
+    flags: dict[ChassisFlag, bool]
+
+
+class WhyOffSeen(msgspec.Struct, frozen=True, tag="why-off"):
+    why_off: WhyOff
 
 
 class IdentifySeen(msgspec.Struct, frozen=True, tag="identify"):
@@ -210,6 +222,8 @@ Payload = (
     | ExpectedChanged
     | LifeSignsSeen
     | PlansChecked
+    | RunningFlagsSeen
+    | WhyOffSeen
 )
 
 

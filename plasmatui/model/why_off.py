@@ -24,7 +24,7 @@ class OffReason(StrEnum):
 
 _CLAUSES: Final = {
     OffReason.MAINS: "it lost its mains power",
-    OffReason.HEAT: "it overheated",
+    OffReason.HEAT: "it overheated or its cooling failed",
     OffReason.POWER_FAULT: "it had a power fault",
     OffReason.OPEN_LID: "its lid is open",
     OffReason.COMMAND: "a command to the BMC switched it off",

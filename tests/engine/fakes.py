@@ -24,6 +24,7 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import BmcChanged, ConsoleChanged, Event, Payload, PowerSeen
 from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState, Node
+from plasmatui.model.power_report import PowerReport
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction, Stage
 from plasmatui.operations.runner.ports import Absence, Ends, Judgement, Ledger, Machines, Refusal
 from plasmatui.operations.runner.site import Site
@@ -116,6 +117,9 @@ class FakeMachine:
     async def sel(self) -> tuple[SelEntry, ...]:
         await self._call("sel")
         return self.event_log
+
+    async def power_report(self, *, gives_way: bool = False) -> PowerReport:
+        return PowerReport()
 
     async def identify(self, seconds: int) -> None:
         await self._call(f"identify {seconds}", order=True)

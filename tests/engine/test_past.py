@@ -39,6 +39,7 @@ from plasmatui.model.node import (
     StageState,
 )
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder, StepRecord
+from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import (
     BmcStatus,
     ConsoleStatus,
@@ -147,7 +148,7 @@ def test_no_field_of_a_state_is_forgotten() -> None:
         "n1", PowerState(Power.ON), BmcState(BmcStatus.UP), ConsoleState(ConsoleStatus.OPEN), BootDevice(Device.PXE),
         True, True, StageState(Stage.FIRMWARE, 1.0), Lifecycle.ACTIVE, Health.OK, ("cordoned",), (finding,), 1,
         lock=lock, notes=(NodeNote("anna", 1.0, "odd fan"),), facts=NodeFacts((Identity("ssh", 1.0),)),
-        removed_from_raft=True,
+        removed_from_raft=True, why_off=WhyOff(),
     )  # fmt: skip
     for name in set(NodeState.__struct_fields__) - FLEETING:
         changed = replace(node, **{name: getattr(other, name)})

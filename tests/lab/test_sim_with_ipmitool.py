@@ -14,6 +14,9 @@ from collections.abc import AsyncIterator, Callable
 import httpx
 import pytest
 
+from plasmatui.bmc.ipmi.power_report import flags_of, report_of
+from plasmatui.model.power_report import ChassisFlag, PowerEvent
+from plasmatui.sim.bmc import ipmi_chassis
 from plasmatui.sim.rack import Node, Rack, RackOptions
 
 pytestmark = pytest.mark.lab
@@ -76,6 +79,68 @@ async def test_ipmitool_soft_shutdown(rack: Rack) -> None:
     await until(lambda: node.machine.phase == "up")
     await run(*tool(node, "power", "soft"))
     await until(lambda: not node.machine.powered)
+
+
+@pytest.mark.needs("ipmitool")
+async def test_ipmitool_shows_why_a_machine_is_off(rack: Rack) -> None:
+    node = rack.nodes["node01"]
+    for fault in ("stays-off", "thermal-trip", "lid-open", "machine-down"):
+        await rack.set_fault("node01", fault)
+        await until(lambda fault=fault: fault == "stays-off" or not node.machine.powered)
+    await rack.clear_faults("node01", "machine-down")
+    status, log = await run(*tool(node, "chassis", "status")), await run(*tool(node, "sel", "list"))
+    for line in ("Power Restore Policy +: always-off", "Last Power Event +: ac-failed", "Chassis Intrusion +: active"):
+        assert re.search(line, status)
+    for words in ("Thermal Trip | Asserted", "General Chassis intrusion | Asserted", "AC lost | Asserted"):
+        assert words in log
+
+
+@pytest.mark.needs("ipmitool")
+async def test_ipmitool_reads_flags_and_events_as_we_do(rack: Rack, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = rack.nodes["node02"]
+    flags = {
+        ChassisFlag.OVERLOAD: "Power Overload +: true",
+        ChassisFlag.INTERLOCK: "Power Interlock +: active",
+        ChassisFlag.POWER_FAULT: "Main Power Fault +: true",
+        ChassisFlag.CONTROL_FAULT: "Power Control Fault +: true",
+        ChassisFlag.LAST_AC_FAILED: "Last Power Event +: ac-failed",
+        ChassisFlag.LAST_OVERLOAD: "Last Power Event +: overload",
+        ChassisFlag.LAST_INTERLOCK: "Last Power Event +: interlock",
+        ChassisFlag.LAST_POWER_FAULT: "Last Power Event +: fault",
+        ChassisFlag.INTRUSION: "Chassis Intrusion +: active",
+        ChassisFlag.COOLING_FAULT: "Cooling/Fan Fault +: true",
+    }
+    for bit in (*range(5), *range(8, 13), *range(16, 20)):
+        status = (1 << bit).to_bytes(4, "little")
+        monkeypatch.setattr(ipmi_chassis, "chassis_status", lambda _, status=status: status)
+        text = await run(*tool(node, "chassis", "status"))
+        assert flags_of(status) == {flag: bool(re.search(line, text)) for flag, line in flags.items()}
+    events = {
+        (0x05, 0): ("General Chassis intrusion", PowerEvent.LID_OPENED),
+        (0x07, 1): ("Thermal Trip", PowerEvent.OVERHEATED),
+        (0x08, 3): ("Power Supply AC lost", None),
+        (0x09, 2): ("240VA power down", PowerEvent.POWER_FAULT),
+        (0x09, 3): ("Interlock power down", PowerEvent.LID_OPENED),
+        (0x09, 4): ("| AC lost", PowerEvent.MAINS_LOST),
+        (0x09, 5): ("Soft-power control failure", PowerEvent.POWER_FAULT),
+        (0x09, 6): ("Failure detected", PowerEvent.POWER_FAULT),
+        (0x0C, 10): ("Critical Overtemperature", PowerEvent.OVERHEATED),
+        (0x12, 1): ("OEM System boot event", PowerEvent.STARTED),
+        (0x14, 0): ("Power Button pressed", PowerEvent.BUTTON),
+        (0x19, 1): ("Thermal Trip", PowerEvent.OVERHEATED),
+        (0x1D, 0): ("Initiated by power up", PowerEvent.STARTED),
+        (0x20, 3): ("OS graceful shutdown", PowerEvent.SHUTDOWN),
+        (0x22, 0): ("S0/G0: working", PowerEvent.STARTED),
+        (0x22, 10): ("S5: entered by override", PowerEvent.BUTTON),
+        (0x23, 2): ("Power down", PowerEvent.WATCHDOG),
+    }
+    node.machine.sel.clear()
+    for sensor_type, offset in events:
+        node.machine.sel.log(sensor_type, 0, bytes([offset, 0xFF, 0xFF]))
+    lines = (await run(*tool(node, "sel", "list"))).splitlines()[-len(events) :]
+    for (words, event), line, (_, record) in zip(events.values(), lines, node.machine.sel.records(), strict=True):
+        assert words in line
+        assert [each.event for each in report_of(bytes(3), [record], None).records] == [event] * bool(event)
 
 
 @pytest.mark.needs("ipmitool")

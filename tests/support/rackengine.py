@@ -26,6 +26,7 @@ from msgspec.structs import replace
 from plasmatui.base.files import write_atomic
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, target_of
 from plasmatui.bmc.ipmi import sockets
+from plasmatui.bmc.ipmi.power_report import flags_of, report_of
 from plasmatui.engine.devices import Devices
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.process import make_directories
@@ -35,16 +36,18 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.model import wire
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, Device
-from plasmatui.model.event import BmcChanged, ConsoleChanged, Event, Payload, PowerSeen
+from plasmatui.model.event import BmcChanged, ConsoleChanged, Event, Payload, PowerSeen, RunningFlagsSeen
 from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
+from plasmatui.model.power_report import PowerReport
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction
 from plasmatui.nix import evaluation, job, programs, turns
 from plasmatui.operations.install import flake, nix_calls, system_copy
 from plasmatui.operations.update import packages
 from plasmatui.paths import engine_paths
 from plasmatui.sim.bmc.boot_flags import BootFlags
+from plasmatui.sim.bmc.ipmi_chassis import chassis_status
 from plasmatui.sim.machine.machine import Machine
 from plasmatui.sim.rack import Rack
 from plasmatui.sim.tools import nix as sim_nix
@@ -104,6 +107,11 @@ class Bmc:
     async def sel(self) -> tuple[()]:
         return ()
 
+    async def power_report(self, *, gives_way: bool = False) -> PowerReport:
+        await self._answer()
+        machine = self._machine
+        return report_of(chassis_status(machine), [record for _, record in machine.sel.records()], machine.sel.time)
+
     async def restart(self) -> None:
         await self._answer()
 
@@ -159,6 +167,7 @@ class Bmcs:
         self._open: dict[str, Callable[[bytes], None]] = {}
         self._lines: dict[str, Any] = {}
         self._told: dict[str, Power] = {}
+        self._statuses: dict[str, bytes] = {}
         self._by_address = {(each.entry.address, each.entry.port): each.machine for each in rack.nodes.values()}
 
     def _machine(self, node: str) -> Machine:
@@ -181,6 +190,10 @@ class Bmcs:
     def _look(self) -> None:
         for node in self._inventory.bmcs:
             power = Power.ON if self._machine(node).powered else Power.OFF
+            status = chassis_status(self._machine(node))
+            if power is Power.ON and status != self._statuses.get(node):
+                self._tell(node, RunningFlagsSeen(flags_of(status)))
+            self._statuses[node] = status
             if self._told.get(node) is not power:
                 self._told[node] = power
                 self._tell(node, PowerSeen(power))

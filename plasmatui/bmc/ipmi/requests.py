@@ -12,9 +12,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.bmc.controller import BmcError, BmcTarget
+from plasmatui.bmc.controller import BmcError, BmcTarget, OnFlags
 from plasmatui.bmc.credentials import password_of, secret_of
 from plasmatui.bmc.ipmi.bootdev import BootOptions
+from plasmatui.bmc.ipmi.power_report import EventLog, flags_of, report_of
 from plasmatui.bmc.ipmi.rmcp import (
     APP,
     CHASSIS,
@@ -30,6 +31,7 @@ from plasmatui.bmc.powering import off_and_on
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
+from plasmatui.model.power_report import PowerReport
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 from plasmatui.model.words import Power, PowerAction
 
@@ -46,6 +48,7 @@ LONGEST_USER, LONGEST_PASSWORD = 16, 20  # IPMI 2.0, sections 13.28 and 22.30
 _STATUS, _CONTROL, _IDENTIFY = 0x01, 0x02, 0x04
 _SET_PASSWORD, _NEW_PASSWORD, _SHORT_PASSWORD = 0x47, 0x02, 16
 _NO_BIOS: Final = "has no BIOS settings over IPMI. They need driver redfish or auto"
+_STORAGE: Final = 0x0A
 _COLD_RESET: Final = 0x02
 _SYSTEM_GUID: Final = 0x37
 # IPMI 2.0, table 28-4
@@ -70,6 +73,9 @@ class IpmiRequests(ABC):
         self._level = next(level for level, name in LEVELS.items() if name == target.privilege)
         self._boot = BootOptions(self)
         self._helpers: Helpers | None = None
+        self._event_log = EventLog(self._ask_log)
+        self._last_status = b""
+        self.on_running_flags: OnFlags | None = None
 
     @abstractmethod
     async def command(
@@ -135,11 +141,20 @@ class IpmiRequests(ABC):
         return user, password, kg
 
     async def power(self) -> Power:
+        status = await self._status()
+        is_new, self._last_status = status != self._last_status, status
+        if not status[0] & 1:
+            return Power.OFF
+        if is_new and self.on_running_flags is not None:
+            self.on_running_flags(self.target.node, flags_of(status))
+        return Power.ON
+
+    async def _status(self) -> bytes:
         reply = await self.command(CHASSIS, _STATUS)
         data = self.checked(reply, CHASSIS, _STATUS, "chassis status")
         if not data:
             raise self.error("rejected", "gives an empty chassis status")
-        return Power.ON if data[0] & 1 else Power.OFF
+        return data
 
     async def order_power(self, action: PowerAction) -> str:
         number, name = _CONTROLS[action]
@@ -214,6 +229,13 @@ class IpmiRequests(ABC):
 
     async def sel(self) -> tuple[SelEntry, ...]:
         return await (await self._decoders()).sel()
+
+    async def power_report(self, *, gives_way: bool = False) -> PowerReport:
+        records = await self._event_log.records()
+        return report_of(await self._status(), records, await self._event_log.clock())
+
+    async def _ask_log(self, command: int, data: bytes) -> bytes:
+        return self.checked(await self.command(_STORAGE, command, data), _STORAGE, command, "event log")
 
     async def identity(self, *, full: bool = False) -> Identity:
         """Read the system GUID (IPMI 2.0, section 22.14). The one in the login is not used: virtual BMCs invent it at

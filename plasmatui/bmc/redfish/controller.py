@@ -12,11 +12,11 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, TypeVar
 
-from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
+from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller, OnFlags
 from plasmatui.bmc.powering import off_and_on
 from plasmatui.bmc.redfish import bios as bioses
 from plasmatui.bmc.redfish import boot as boots
-from plasmatui.bmc.redfish import dell, logs, media, parse, walk
+from plasmatui.bmc.redfish import dell, logs, media, parse, power_report, walk
 from plasmatui.bmc.redfish import readings as read
 from plasmatui.bmc.redfish.accounts import change_password
 from plasmatui.bmc.redfish.changes import patch
@@ -28,6 +28,7 @@ from plasmatui.bmc.retries import attempt_timeout, relogin_pause
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
+from plasmatui.model.power_report import PowerReport
 from plasmatui.model.quirks import NO_BOOT_OVERRIDE, USB_CD
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
@@ -57,7 +58,9 @@ class RedfishController:
         ipmi: Callable[[BmcTarget], Controller] | None = None,
         on_progress: Callable[[str, str], None] | None = None,
         tunnel: Tunnel | None = None,
+        on_running_flags: OnFlags | None = None,
     ) -> None:
+        self._on_running_flags = on_running_flags
         self._on_progress = on_progress
         self.target = target
         self._http = RedfishHttp(target, tls, sessions, tunnel)
@@ -301,11 +304,20 @@ class RedfishController:
         await self._run("restart", work)
 
     async def sensors(self) -> tuple[SensorReading, ...]:
-        sensors = partial(read.sensors, drives_within=attempt_timeout(self.target))  # half of a slow call's time
+        drives_within = attempt_timeout(self.target)  # half of a slow call's time
+        sensors = partial(read.sensors, drives_within=drives_within, on_chassis=self._chassis_read)
         return await self._run("sensors", lambda: self._read(sensors), slow=True)
+
+    def _chassis_read(self, chassis: parse.Json) -> None:
+        is_running = self._known is not None and self._known.power is Power.ON
+        if is_running and self._on_running_flags is not None:
+            self._on_running_flags(self.target.node, parse.chassis_flags(chassis))
 
     async def sel(self) -> tuple[SelEntry, ...]:
         return await self._run("event log", lambda: self._read(logs.sel), slow=True)
+
+    async def power_report(self, *, gives_way: bool = False) -> PowerReport:
+        return await self._run("event log", lambda: self._read(power_report.read), slow=True)
 
     async def identity(self, *, full: bool = False) -> Identity:
         system = self._known

@@ -56,6 +56,11 @@ _THRESHOLDS: Final = 4
 """The last type whose events are thresholds."""
 
 
+def type_number(sensor_type: str) -> int | None:
+    """Return IPMI's code for a `SensorType`."""
+    return _TYPES.index(sensor_type) + 1 if sensor_type in _TYPES else None
+
+
 def described(sensor_type: str, message: str, *, deasserted: bool) -> tuple[str, str]:
     """Return the event in words and its severity, or "" for both if the message is no event data or not known."""
     if not re.fullmatch("0x[0-9A-Fa-f]{6}", message) or sensor_type not in _TYPES:

@@ -3,7 +3,7 @@ entries."""
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish import parse
@@ -27,7 +27,19 @@ _OF_PROGRAMS: Final = ("dump", "journal", "debug", "diagnostic", "postcode", "ho
 _LAST: Final = len(_NAMES) + 2
 
 
+class Logged(NamedTuple):
+    """An entry with its resource, and a time to sort it by."""
+
+    order: float
+    entry: SelEntry
+    body: Json
+
+
 async def sel(http: RedfishHttp, system: parse.System) -> tuple[SelEntry, ...]:
+    return tuple(each.entry for each in await newest_entries(http, system))
+
+
+async def newest_entries(http: RedfishHttp, system: parse.System) -> list[Logged]:
     """Return the newest entries of the system's event log, oldest first. Several hardware event logs are merged.
 
     Raises:
@@ -36,7 +48,7 @@ async def sel(http: RedfishHttp, system: parse.System) -> tuple[SelEntry, ...]:
     logs = await _logs(http, system)
     if not logs:
         raise BmcError("unsupported", f"{http.where}: it offers no event log over Redfish")
-    found: list[tuple[float, SelEntry]] = []
+    found: list[Logged] = []
     read = 0
     failed: BmcError | None = None
     for rank in sorted(set(logs.values())):
@@ -52,15 +64,15 @@ async def sel(http: RedfishHttp, system: parse.System) -> tuple[SelEntry, ...]:
                 continue
             read += bool(entries)
             # Two logs may contain the same event, but within one log a repeated event is a new one.
-            known = {(entry.time, entry.event) for _, entry in found if entry.time is not None}
-            found += [one for one in entries if (one[1].time, one[1].event) not in known]
+            known = {(entry.time, entry.event) for _, entry, _ in found if entry.time is not None}
+            found += [one for one in entries if (one.entry.time, one.entry.event) not in known]
         if found or (rank == 0 and failed is None):
             break
     if not found and failed is not None:
         raise failed
     if read > 1:  # a single log keeps its order: the BMC's clock may have been set back
-        found.sort(key=lambda one: one[0])
-    return tuple(entry for _, entry in found[-LOG_LIMIT:])
+        found.sort(key=lambda one: one.order)
+    return found[-LOG_LIMIT:]
 
 
 async def _logs(http: RedfishHttp, system: parse.System) -> dict[str, int]:
@@ -88,20 +100,20 @@ def _rank(path: str, body: Json) -> int:
     return next((rank for rank, word in enumerate(_NAMES) if word in name), len(_NAMES))
 
 
-def _timed(items: list[Json]) -> list[tuple[float, SelEntry]]:
+def _timed(items: list[Json]) -> list[Logged]:
     """Return the entries of one log, oldest first, each with a time to sort by. An entry without a time gets that of
     the one before it, so that it keeps its position."""
-    entries = [parse.sel_entry(item, place) for place, item in enumerate(items, 1) if item]
-    times = [entry.time for entry in entries if entry.time is not None]
+    entries = [(parse.sel_entry(item, place), item) for place, item in enumerate(items, 1) if item]
+    times = [entry.time for entry, _ in entries if entry.time is not None]
     if all(parse.text(item, "Id").isdigit() for item in items):
-        entries.sort(key=lambda entry: entry.record)
+        entries.sort(key=lambda pair: pair[0].record)
     elif times and times[0] > times[-1]:
         entries.reverse()
-    last = next((entry.time for entry in entries if entry.time is not None), 0.0)
+    last = next((entry.time for entry, _ in entries if entry.time is not None), 0.0)
     found = []
-    for entry in entries:
+    for entry, item in entries:
         last = last if entry.time is None else entry.time
-        found.append((last, entry))
+        found.append(Logged(last, entry, item))
     return found
 
 

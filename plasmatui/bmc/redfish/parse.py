@@ -20,6 +20,7 @@ import msgspec
 from plasmatui.bmc.readings import empty_bay
 from plasmatui.bmc.redfish import ipmi_events
 from plasmatui.model.bmc import FruField, SelEntry, SensorReading
+from plasmatui.model.power_report import ChassisFlag
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
 
@@ -193,6 +194,7 @@ class System:
     storage: str = ""
     simple_storage: str = ""
     smart_storage: str = ""
+    stays_off: bool = False
 
 
 def system(path: str, match: str, body: Json) -> System:
@@ -229,7 +231,13 @@ def system(path: str, match: str, body: Json) -> System:
         simple_storage=link(body, "SimpleStorage"),
         smart_storage=link(body, "Oem", "Hpe", "Links", "SmartStorage")
         or link(body, "Oem", "Hp", "Links", "SmartStorage"),
+        stays_off=text(body, "PowerRestorePolicy") == "AlwaysOff",
     )
+
+
+def chassis_flags(chassis: Json) -> dict[ChassisFlag, bool]:
+    intrusion = text(chassis, "PhysicalSecurity", "IntrusionSensor")
+    return {ChassisFlag.INTRUSION: intrusion != "Normal"} if intrusion else {}
 
 
 def worst_health(body: Json) -> str:

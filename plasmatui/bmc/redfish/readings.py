@@ -134,9 +134,16 @@ async def ipmi_port(http: RedfishHttp, system: parse.System) -> int | None:
 # --- sensors -----------------------------------------------------------------------------------------------------
 
 
-async def sensors(http: RedfishHttp, system: parse.System, drives_within: float) -> tuple[SensorReading, ...]:
+async def own_chassis(http: RedfishHttp, system: parse.System) -> Json:
+    """Return the system's first chassis, or {}."""
+    return await resource(http, next(iter(await _chassis(http, system)), ""))
+
+
+async def sensors(
+    http: RedfishHttp, system: parse.System, drives_within: float, on_chassis: Callable[[Json], None] = lambda _: None
+) -> tuple[SensorReading, ...]:
     """Return the readings of the system's chassis, from Thermal and Power, or from the newer subsystems and Sensors.
-    Then read drives, until `drives_within` seconds have passed since the call."""
+    Then read drives, until `drives_within` seconds have passed since the call. `on_chassis` gets `own_chassis`."""
     deadline = asyncio.get_running_loop().time() + drives_within
     found: list[SensorReading] = []
     paths = list(await _chassis(http, system))
@@ -144,6 +151,8 @@ async def sensors(http: RedfishHttp, system: parse.System, drives_within: float)
     paths += [path for path in further if path not in paths]
     for path in paths:
         chassis = further.get(path) or await resource(http, path)
+        if path == paths[0]:
+            on_chassis(chassis)
         thermal = await resource(http, parse.link(chassis, "Thermal"))
         power = await resource(http, parse.link(chassis, "Power"))
         before = len(found)

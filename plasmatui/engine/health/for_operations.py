@@ -14,17 +14,25 @@ NEIGHBOURS: Final = 4
 
 
 class MonitoringForOperations:
-    """`read` logs in to a node and publishes what it shows."""
+    """`read` logs in to a node and publishes what it shows. `read_why_off` does the same with its BMC."""
 
     def __init__(
-        self, store: Store, signs: Callable[[], LifeSignWatch], read: Callable[[str], Awaitable[None]]
+        self,
+        store: Store,
+        signs: Callable[[], LifeSignWatch],
+        read: Callable[[str], Awaitable[None]],
+        read_why_off: Callable[[str], Awaitable[None]],
     ) -> None:
+        self._read_why_off = read_why_off
         self._store = store
         self._signs = signs
         self._read = read
 
     async def read_system(self, node: str) -> None:
         await self._read(node)
+
+    async def read_why_off(self, node: str) -> None:
+        await self._read_why_off(node)
 
     def login_failed(
         self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False

@@ -51,6 +51,7 @@ class HardwareWatch:
         self._inventory = inventory
         self._machines = machines
         self._query = query
+        self.on_temperatures: Callable[[str, bool], None] = lambda _, __: None  # a node, and whether it is too hot
         self._problems: dict[str, str] = {}
         first = FIRST + FIRST_PER_NODE * len(store.nodes)
         self.rounds = Rounds(store, INTERVAL, self._is_steady, self._read_in_turn, first=first)
@@ -97,6 +98,8 @@ class HardwareWatch:
 
     async def _read(self, node: str, what: str) -> None:
         sensors, reading = await self._sample(node, what)
+        if sensors.is_too_hot():  # it may trip before the second sample
+            self.on_temperatures(node, True)
         doubtful = sensors.doubtful(reading)
         if doubtful:
             await asyncio.sleep(SECOND_SAMPLE)
@@ -106,6 +109,8 @@ class HardwareWatch:
         is_valid = not (reading.faults or reading.problem) or await self._is_on(node)
         if is_valid and node in self._store.nodes and not self._is_disrupted(node):
             self._problems[node] = reading.problem
+            if sensors.has_temperatures() and self._store.states[node].power.value is Power.ON:
+                self.on_temperatures(node, sensors.is_too_hot())
             self._take(node, reading, sensors.expected)
             self._machines.judge(node)
 

@@ -258,7 +258,8 @@ class Machines:
         if power is Power.ON or is_serving or not should_run:
             self.report(node, POWER_LOST, ())
         elif power is Power.OFF and time.monotonic() >= self._cycling_until.get(node, 0.0):
-            self.report(node, POWER_LOST, ("it is off, and no operation of this engine switched it off",))
+            reason = () if state.why_off is None else (state.why_off.sentence(),)
+            self.report(node, POWER_LOST, ("it is off, and no operation of this engine switched it off", *reason))
         if should_run and state.in_rescue and not self.services_answer(state):
             self.report(node, IN_INSTALLER, ("its last boot has ended in an installer",))
         else:

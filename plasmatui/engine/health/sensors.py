@@ -34,6 +34,8 @@ _WARNINGS_COUNT: Final = ("power supply", "drive", "drive bay")
 
 _LEVELS: Final = {"warning": 1, "critical": 2, "failed": 3}
 GONE: Final = 4
+_COLD: Final = 20.0
+"""Degrees Celsius. No upper threshold is below a cool room, and no lower one above it."""
 _REDUNDANCY: Final = "redundancy"
 
 
@@ -173,6 +175,18 @@ class Sensors:
         if self._unreadable and not self._sensors:
             return "; ".join(self._unreadable[0].states)
         return ""
+
+    def has_temperatures(self) -> bool:
+        return bool(self._temperatures())
+
+    def is_too_hot(self) -> bool:
+        """A temperature can also be critical because it is too low, as that of a broken sensor."""
+        critical = (each for each in self._temperatures() if _LEVELS.get(each.health, 0) >= _LEVELS["critical"])
+        return any(each.value is None or each.value > _COLD for each in critical)
+
+    def _temperatures(self) -> list[SensorReading]:
+        watched = (each for name, each in self._sensors.items() if {name, each.name}.isdisjoint(self._ignored))
+        return [each for each in watched if each.kind.lower() == "temperature" and each.health != "unknown"]
 
     def doubtful(self, reading: Reading) -> set[str]:
         """Return the new faults that one sample does not prove: a fan may be slow for a moment, and a BMC that has

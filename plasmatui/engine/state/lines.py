@@ -27,9 +27,11 @@ from plasmatui.model.event import (
     PlansChecked,
     PowerSeen,
     RaftRemovalSeen,
+    RunningFlagsSeen,
     ServicesSeen,
     StageSeen,
     SystemHeld,
+    WhyOffSeen,
 )
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState, StageState
@@ -96,6 +98,8 @@ def describe(before: NodeState, event: Event) -> str:
             | ExpectedChanged()
             | LifeSignsSeen()
             | PlansChecked()
+            | RunningFlagsSeen()
+            | WhyOffSeen()
             | RaftRemovalSeen()
         ):
             text = ""  # for the journal alone

@@ -28,6 +28,7 @@ from plasmatui.model.event import (
     RaftRemovalSeen,
     StageSeen,
     SystemHeld,
+    WhyOffSeen,
 )
 from plasmatui.model.facts import NodeFacts
 from plasmatui.model.findings import FINDINGS
@@ -68,6 +69,7 @@ def lasting(state: NodeState) -> tuple[object, ...]:
     bmc, console, stage = state.bmc, state.console, state.stage
     return (
         state.power,
+        state.why_off,
         BmcStatus.WAITING if bmc.status in (BmcStatus.UNKNOWN, BmcStatus.CONNECTING) else bmc.status,
         bmc.finding,
         ConsoleStatus.WAITING if console.status is ConsoleStatus.CONNECTING else console.status,
@@ -133,6 +135,8 @@ def _apply(state: NodeState, event: Event) -> NodeState:
             return _different(state, **msgspec.structs.asdict(payload))
         case LifeSignsSeen():
             return _different(state, signs=payload.signs)
+        case WhyOffSeen() if state.power.value is Power.OFF:
+            return _different(state, why_off=payload.why_off)
         case PlansChecked():
             return _different(state, plan_checks=payload.checks)
         case LockChanged():
@@ -182,7 +186,7 @@ def _facts(facts: NodeFacts, payload: FactsSeen) -> NodeFacts:
 def _power(state: NodeState, payload: PowerSeen, event: Event) -> NodeState:
     if payload.value == state.power.value:
         return state
-    return _different(state, power=PowerState(payload.value, event.wall, event.source, payload.by))
+    return _different(state, power=PowerState(payload.value, event.wall, event.source, payload.by), why_off=None)
 
 
 def _bmc(state: NodeState, payload: BmcChanged, event: Event) -> NodeState:
@@ -192,7 +196,8 @@ def _bmc(state: NodeState, payload: BmcChanged, event: Event) -> NodeState:
     if bmc.status in _SILENT and power.value is not Power.UNKNOWN:
         power = PowerState(Power.UNKNOWN, event.wall, event.source)
     findings = _explained(state.findings, state.bmc.finding, bmc.finding, bmc.message, event.wall)
-    return _different(state, bmc=bmc, power=power, findings=findings)
+    why_off = state.why_off if power.value is Power.OFF else None
+    return _different(state, bmc=bmc, power=power, findings=findings, why_off=why_off)
 
 
 def _console(state: NodeState, payload: ConsoleChanged, event: Event) -> NodeState:

@@ -43,9 +43,10 @@ findings:
     recipe: {page: repair, heading: Bring back a node that is down}
     seen: >-
       The BMC says off, although the node was in the cluster and is neither drained nor in an operation that changes it.
-      The engine cannot see power commands from other tools or other hosts' engines.
+      The BMC is asked for the reason. Few BMCs record power commands from other tools or other hosts' engines.
     example:
       - it is off, and no operation of this engine switched it off
+      - Its BMC reports that it lost its mains power.
 
   - id: login-lost
     severity: error

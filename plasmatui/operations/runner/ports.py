@@ -125,6 +125,9 @@ class Monitoring(Protocol):
     async def read_system(self, node: str) -> None:
         """Log in to a node now, and compare its storage and its units with what it should have."""
 
+    async def read_why_off(self, node: str) -> None:
+        """Ask the BMC now why a machine is off, and publish `NodeState.why_off`. Nothing is asked if it is not."""
+
     def login_failed(
         self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False
     ) -> None:
@@ -144,6 +147,9 @@ class NoMonitoring:
     """For a site that nothing monitors. No node of it is ever known to have been quiet."""
 
     async def read_system(self, node: str) -> None:
+        return None
+
+    async def read_why_off(self, node: str) -> None:
         return None
 
     def login_failed(

@@ -8,6 +8,7 @@ from plasmatui.model.words import PowerAction
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.bmc.ipmi_server import Call, Command, CommandError
 from plasmatui.sim.bmc.session import Privilege
+from plasmatui.sim.machine.machine import Machine
 
 CHASSIS = 0x00
 BOOT_FLAGS = 5
@@ -28,11 +29,18 @@ def _capabilities(call: Call) -> bytes:
 
 
 def _status(call: Call) -> bytes:
-    """Power, last power event, and the identify light: temporary 01, indefinite 10 in bits 5:4 (section 28.2)."""
-    machine = call.machine
+    return chassis_status(call.machine)
+
+
+def chassis_status(machine: Machine) -> bytes:
+    """Power with its restore policy, last power event, intrusion, and the identify light: temporary 01, indefinite 10
+    in bits 5:4 (section 28.2)."""
     light = machine.identify
     state = 2 if math.isinf(light) else 1 if light else 0
-    return bytes([0x40 | machine.powered, 0x10 if machine.powered else 0, 0x40 | state << 4, 0])
+    policy = 0 if "stays-off" in machine.faults else 0x40
+    last_event = 0x10 if machine.powered else int(machine.has_lost_mains)
+    intrusion = "lid-open" in machine.faults
+    return bytes([policy | machine.powered, last_event, 0x40 | state << 4 | intrusion, 0])
 
 
 def _control(call: Call) -> bytes:

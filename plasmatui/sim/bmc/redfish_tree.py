@@ -38,6 +38,21 @@ _EVENTS = {
     (0x22, 5): "The system is powered off (S5).",
     (0x14, 0): "The power button was pressed.",
     (0x13, 0): "A diagnostic interrupt was sent.",
+    (0x05, 0): "The intrusion sensor has changed.",
+    (0x07, 1): "A processor has switched the system off.",
+    (0x09, 4): "The power unit has lost its input.",
+}
+_SENSOR_TYPES = {
+    0x01: "Temperature",
+    0x05: "Physical Chassis Security",
+    0x07: "Processor",
+    0x08: "Power Supply / Converter",
+    0x09: "PowerUnit",
+    0x14: "Button/Switch",
+    0x1D: "SystemBoot/Restart",
+    0x20: "OS Stop/Shutdown",
+    0x22: "System ACPI PowerState",
+    0x23: "Watchdog",
 }
 
 
@@ -162,6 +177,7 @@ class Tree:
             UUID=str(identity.guid),
             HostName=identity.name if machine.phase is Phase.UP else "",
             PowerState=self.power_state(),
+            PowerRestorePolicy="AlwaysOff" if "stays-off" in self._machine.faults else "LastState",
             Status={**OK, "State": "Enabled" if machine.powered else "StandbyOffline"},
             BootProgress={"LastState": _PROGRESS[machine.phase]},
             Boot=self.boot(),
@@ -271,6 +287,7 @@ class Tree:
         return None if found is None else self._log_entry(int(name), found[1])
 
     def _log_entry(self, number: int, record: bytes) -> Json:
+        of_ipmi = {}
         try:
             event = Event.decode(record)
         except ValueError:
@@ -278,8 +295,10 @@ class Tree:
         else:
             default = f"Sensor {event.sensor}, type {event.sensor_type:02X}h"
             message = _EVENTS.get((event.sensor_type, event.data[0] & 0x0F), default)
-            created, kind = event.time, f"{event.sensor_type:02X}h"
-        fields: dict[str, object] = {"EntryType": "SEL", "Severity": "OK", "Message": message}
+            created, kind = event.time, _SENSOR_TYPES.get(event.sensor_type, f"{event.sensor_type:02X}h")
+            code = "Deassert" if event.deasserted else "Assert"
+            of_ipmi = {"EntryCode": code, "MessageId": f"0x{event.data.hex().upper()}"}
+        fields: dict[str, object] = {"EntryType": "SEL", "Severity": "OK", "Message": message, **of_ipmi}
         if created is not None:
             fields["Created"] = _time(created)
         if kind is not None:
@@ -295,6 +314,9 @@ class Tree:
             "Chassis.v1_23_0.Chassis",
             "Chassis",
             ChassisType="RackMount",
+            PhysicalSecurity={
+                "IntrusionSensor": "HardwareIntrusion" if "lid-open" in self._machine.faults else "Normal"
+            },
             Manufacturer=identity.hardware.maker,
             Model=identity.hardware.product,
             SerialNumber=identity.fru().chassis_serial,

@@ -80,10 +80,12 @@ class Sel:
     def records(self) -> list[tuple[int, bytes]]:
         return list(self._records.items())
 
-    def log(self, sensor_type: int, sensor: int, data: bytes, event_type: int = SENSOR_SPECIFIC) -> None:
+    def log(
+        self, sensor_type: int, sensor: int, data: bytes, event_type: int = SENSOR_SPECIFIC, *, deasserted: bool = False
+    ) -> None:
         """Add an event with the present time. It is lost if the log is full."""
         if not self.full:
-            self.add(Event(self.time, sensor_type, sensor, event_type, data).encode(0))
+            self.add(Event(self.time, sensor_type, sensor, event_type, data, deasserted).encode(0))
 
     def restore(self, event: Event) -> None:
         """Add an event of the past, with its own time."""

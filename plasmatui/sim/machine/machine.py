@@ -74,6 +74,7 @@ class Machine(Hosting):
     Attributes:
         powered: power state that the BMC reports.
         flags: the boot override; booted: the device of the last boot.
+        has_lost_mains: the last power event of its chassis status.
         has_vanished: it froze, was unplugged or tests itself for long, so no kernel could refuse a connection.
     """
 
@@ -94,6 +95,9 @@ class Machine(Hosting):
         self.tireless = tireless
         self.powered = False
         self.has_vanished = False
+        self.has_lost_mains = False
+        self._is_without_mains = False
+        self._is_lid_open = False
         self.phase = Phase.OFF
         self.booted: Device | None = None
         self.flags = BootFlags()
@@ -164,7 +168,15 @@ class Machine(Hosting):
                 self._run(self._freeze())
         if new == "system-disk-gone" and self.system is not None:
             self._run(self._crash())
-        if "machine-down" in self.faults:
+        if new == "thermal-trip" and self.powered:
+            self._run(self._trip())
+        if self._is_lid_open != ("lid-open" in self.faults):
+            self._is_lid_open = not self._is_lid_open
+            self.sel.log(sdr.PHYSICAL_SECURITY, 0, b"\x00\xff\xff", deasserted=not self._is_lid_open)
+        if self._is_without_mains and "machine-down" not in self.faults:
+            self._mains_returned()
+        self._is_without_mains = "machine-down" in self.faults
+        if self._is_without_mains:
             self.has_vanished = True
             if self._task is not None:
                 self._task.cancel()
@@ -173,7 +185,13 @@ class Machine(Hosting):
                 self._switched_off()
         elif self._waits_for_power:
             self._waits_for_power = False
-            self._run(self._power_on())
+            if "stays-off" not in self.faults:
+                self._run(self._power_on())
+
+    def _mains_returned(self) -> None:
+        """A BMC can record the loss only when it has power again."""
+        self.has_lost_mains = True
+        self.sel.log(sdr.POWER_UNIT, 0, b"\x04\xff\xff")  # AC lost
 
     async def stop(self) -> None:
         """Stop all tasks of this machine."""
@@ -191,7 +209,20 @@ class Machine(Hosting):
     async def _power_on(self) -> None:
         await self.clock.sleep(POWER_ON_DELAY)
         self._switched_on()
-        await self._boot_up()
+        if "thermal-trip" in self.faults:
+            await self._trip()
+        else:
+            await self._boot_up()
+
+    async def _trip(self) -> None:
+        self.has_vanished = True
+        self.sel.log(sdr.PROCESSOR, 0, b"\x01\xff\xff")  # thermal trip
+        await self._power_off()
+
+    async def _lose_mains(self) -> None:
+        """For so short a time that nobody misses the BMC."""
+        await self._power_off()
+        self._mains_returned()
 
     async def _power_off(self) -> None:
         await self.clock.sleep(POWER_OFF_DELAY)
@@ -199,6 +230,10 @@ class Machine(Hosting):
 
     async def _soft_off(self) -> None:
         self.sel.log(0x14, 0, b"\x00\xff\xff")  # power button pressed
+        await self._halt()
+
+    async def _halt(self) -> None:
+        """Without an agent in the system, the BMC does not learn who has asked for it."""
         await self._shut_down("Power Off")
         self._switched_off()
 
@@ -254,6 +289,7 @@ class Machine(Hosting):
 
     def _switched_on(self) -> None:
         self.powered = True
+        self.has_lost_mains = False
         self._sent_back = False
         self.counters.powered_on += 1
         self.sel.log(sdr.ACPI_STATE, 43, b"\x00\xff\xff")
@@ -448,8 +484,8 @@ class Machine(Hosting):
             self._shell.interrupt_line(f"[{self._uptime() + 30:12.6f}] {SYSRQ_HELP}")
 
     def leave(self, how: str) -> None:
-        ways = {"reboot": self._reboot, "kexec": self._kexec, "power-lost": self._power_off}
-        self._run(ways.get(how, self._soft_off)())
+        ways = {"reboot": self._reboot, "kexec": self._kexec, "power-lost": self._lose_mains}
+        self._run(ways.get(how, self._halt)())
 
     def _uptime(self) -> float:
         return self.clock.now() - self._phase_since

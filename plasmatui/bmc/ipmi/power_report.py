@@ -1,0 +1,108 @@
+"""Reads the chassis status and the event log for a `PowerReport`.
+
+The records are read as they are. pyghmi would first read all sensor descriptions, which takes up to half a minute.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Final
+
+from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.power_events import power_event
+from plasmatui.model.power_report import ChassisFlag, PowerRecord, PowerReport
+
+MOST_RECORDS: Final = 4096
+
+# IPMI 2.0, table 28-3: the byte of the answer, and the bit.
+_FLAGS: Final = {
+    ChassisFlag.OVERLOAD: (0, 0x02),
+    ChassisFlag.INTERLOCK: (0, 0x04),
+    ChassisFlag.POWER_FAULT: (0, 0x08),
+    ChassisFlag.CONTROL_FAULT: (0, 0x10),
+    ChassisFlag.LAST_AC_FAILED: (1, 0x01),
+    ChassisFlag.LAST_OVERLOAD: (1, 0x02),
+    ChassisFlag.LAST_INTERLOCK: (1, 0x04),
+    ChassisFlag.LAST_POWER_FAULT: (1, 0x08),
+    ChassisFlag.INTRUSION: (2, 0x01),
+    ChassisFlag.COOLING_FAULT: (2, 0x08),
+}
+_RESTORE_POLICY: Final = 0x60
+
+_GET_ENTRY, _GET_TIME = 0x43, 0x48
+_FIRST, _LAST = 0x0000, 0xFFFF
+_WHOLE_RECORD: Final = 0xFF
+_SYSTEM_EVENT: Final = 0x02
+_NO_STAMP: Final = 0xFFFFFFFF
+_RECORD: Final = struct.Struct("<2xBI3xBxBB2x")
+"""Record type, stamp, sensor type, direction with event type, and the first byte of data (table 32-1)."""
+
+AskLog = Callable[[int, bytes], Awaitable[bytes]]
+"""Sends a storage command with its data, and returns the answer. Raises `BmcError`."""
+
+
+def flags_of(status: bytes) -> dict[ChassisFlag, bool]:
+    return {flag: bool(status[byte] & bit) for flag, (byte, bit) in _FLAGS.items() if byte < len(status)}
+
+
+def report_of(status: bytes, records: Iterable[bytes], clock: float | None) -> PowerReport:
+    stays_off = not status[0] & _RESTORE_POLICY
+    return PowerReport(flags_of(status), stays_off, tuple(filter(None, map(_power_record, records))), clock)
+
+
+def _power_record(record: bytes) -> PowerRecord | None:
+    if len(record) < _RECORD.size:
+        return None
+    record_type, stamp, sensor_type, event_type, data = _RECORD.unpack_from(record)
+    event = power_event(sensor_type, event_type & 0x7F, data & 0x0F, is_deasserted=bool(event_type & 0x80))
+    if record_type != _SYSTEM_EVENT or event is None:
+        return None
+    return PowerRecord(event, None if stamp == _NO_STAMP else stamp)
+
+
+class EventLog:
+    """The records of one BMC. While its last record stays the same, the others are not read again."""
+
+    def __init__(self, ask: AskLog) -> None:
+        self._ask = ask
+        self._records: list[bytes] = []
+
+    async def records(self) -> list[bytes]:
+        """Return no records if the BMC has no log, or does not show it.
+
+        Raises:
+            BmcError: only a part could be read, which would hide the newest records.
+        """
+        last = await self._optional(_GET_ENTRY, _entry_request(_LAST))
+        if self._records and last[2:] == self._records[-1]:
+            return self._records
+        answer = await self._optional(_GET_ENTRY, _entry_request(_FIRST))
+        records: list[bytes] = []
+        while answer:
+            records.append(answer[2:])
+            following = int.from_bytes(answer[:2], "little")
+            if following == _LAST:
+                break
+            if len(records) >= MOST_RECORDS:
+                raise BmcError("rejected", f"the event log has more than {MOST_RECORDS} records")
+            answer = await self._ask(_GET_ENTRY, _entry_request(following))
+        self._records = records
+        return records
+
+    async def clock(self) -> float | None:
+        answer = await self._optional(_GET_TIME, b"")
+        return int.from_bytes(answer[:4], "little") if len(answer) >= 4 else None
+
+    async def _optional(self, command: int, data: bytes) -> bytes:
+        try:
+            return await self._ask(command, data)
+        except BmcError as error:
+            if error.temporary or error.id not in ("unsupported", "rejected"):
+                raise
+            return b""
+
+
+def _entry_request(number: int) -> bytes:
+    """A whole record needs no reservation (section 31.5)."""
+    return struct.pack("<HHBB", 0, number, 0, _WHOLE_RECORD)

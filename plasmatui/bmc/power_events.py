@@ -1,0 +1,61 @@
+"""Which of IPMI's events say something about a machine's power (IPMI 2.0, tables 42-2 and 42-3)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from plasmatui.model.power_report import PowerEvent
+
+THRESHOLD: Final = 0x01
+SENSOR_SPECIFIC: Final = 0x6F
+TEMPERATURE: Final = 0x01
+
+_TOO_HOT: Final = {
+    (THRESHOLD, 0x09),  # upper critical, going high
+    (THRESHOLD, 0x0B),  # upper non-recoverable, going high
+    (0x03, 0x01),  # state asserted
+    (0x05, 0x01),  # limit exceeded
+    (0x07, 0x02),  # transition to critical
+    (0x07, 0x03),  # transition to non-recoverable
+}
+"""Event types and offsets of a temperature sensor."""
+
+# A power supply (type 08h) is missing on purpose. It logs a lost input or a failure also while the others carry on.
+_ASSERTED: Final = {
+    (0x05, 0x00): PowerEvent.LID_OPENED,  # general chassis intrusion
+    (0x07, 0x01): PowerEvent.OVERHEATED,  # processor: thermal trip
+    (0x09, 0x02): PowerEvent.POWER_FAULT,  # power unit: 240 VA power down
+    (0x09, 0x03): PowerEvent.LID_OPENED,  # power unit: interlock power down
+    (0x09, 0x04): PowerEvent.MAINS_LOST,  # power unit: AC lost
+    (0x09, 0x05): PowerEvent.POWER_FAULT,  # power unit: soft power control failure
+    (0x09, 0x06): PowerEvent.POWER_FAULT,  # power unit: failure
+    (0x0C, 0x0A): PowerEvent.OVERHEATED,  # memory: critical overtemperature
+    (0x12, 0x01): PowerEvent.STARTED,  # OEM system boot event
+    (0x14, 0x00): PowerEvent.BUTTON,
+    (0x19, 0x00): PowerEvent.POWER_FAULT,  # chip set: soft power control failure
+    (0x19, 0x01): PowerEvent.OVERHEATED,  # chip set: thermal trip
+    (0x20, 0x03): PowerEvent.SHUTDOWN,  # OS graceful shutdown
+    (0x22, 0x00): PowerEvent.STARTED,  # ACPI S0
+    (0x22, 0x0A): PowerEvent.BUTTON,  # S5 entered by override: the button was held
+    (0x23, 0x02): PowerEvent.WATCHDOG,  # watchdog: power down
+}
+_DEASSERTED: Final = {
+    (0x05, 0x00): PowerEvent.LID_CLOSED,
+    (0x09, 0x00): PowerEvent.STARTED,  # power unit: no longer off
+    (0x09, 0x03): PowerEvent.LID_CLOSED,
+}
+_OF_BOOTS: Final = (0x1D, 0x1F)
+"""The sensor types "system boot initiated" and "OS boot". Each of their events shows a machine that runs."""
+
+
+def power_event(sensor_type: int, event_type: int, offset: int, *, is_deasserted: bool) -> PowerEvent | None:
+    if sensor_type == TEMPERATURE:
+        is_too_hot = (event_type, offset) in _TOO_HOT and not is_deasserted
+        return PowerEvent.OVERHEATED if is_too_hot else None
+    if event_type != SENSOR_SPECIFIC:
+        return None
+    if is_deasserted:
+        return _DEASSERTED.get((sensor_type, offset))
+    if sensor_type in _OF_BOOTS:
+        return PowerEvent.STARTED
+    return _ASSERTED.get((sensor_type, offset))

@@ -1,0 +1,71 @@
+"""Reads the intrusion sensor, the event log and the BMC's clock for a `PowerReport`."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.power_events import SENSOR_SPECIFIC, TEMPERATURE, THRESHOLD, power_event
+from plasmatui.bmc.redfish import ipmi_events, logs, parse, readings
+from plasmatui.bmc.redfish.http import RedfishHttp
+from plasmatui.bmc.redfish.parse import Json
+from plasmatui.bmc.redfish.walk import resource
+from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
+
+_EVENT_DATA: Final = re.compile(r"0[xX](?P<type>[0-9A-Fa-f]{2})?[0-9A-Fa-f](?P<offset>[0-9A-Fa-f])[0-9A-Fa-f]{4}")
+"""IPMI's three bytes of event data, perhaps after the byte with direction and type (DSP0268, LogEntry.MessageId)."""
+
+_TOO_HOT: Final = ("Upper Critical - going high", "Upper Non-recoverable - going high")
+
+# The vendors' own messages. None about a single power supply is among them: the others may have carried on.
+_MESSAGES: Final = {
+    re.compile(pattern, re.IGNORECASE): event
+    for pattern, event in (
+        (r"^\[PWR-0020\] First AC Power on", PowerEvent.MAINS_LOST),  # Supermicro
+        (r"The system was (powered (on|reset)|power cycled) successfully", PowerEvent.STARTED),  # Supermicro
+        (r"The system was powered off successfully", PowerEvent.COMMAND),  # Supermicro
+        (r"^Server power restored", PowerEvent.STARTED),  # HPE
+        (r"^Power-Off signal sent to host server", PowerEvent.COMMAND),  # HPE
+        (r"power fault.* occurr?ed", PowerEvent.POWER_FAULT),  # HPE
+        (r"temperature .* crossed the upper critical threshold", PowerEvent.OVERHEATED),  # HPE
+        (r"^The chassis is open", PowerEvent.LID_OPENED),  # Dell
+        (r"^The chassis is closed", PowerEvent.LID_CLOSED),  # Dell
+        (r"^The Power Button .* has been pressed", PowerEvent.BUTTON),  # Lenovo
+        (r"thermal trip", PowerEvent.OVERHEATED),  # OpenBMC
+    )
+}
+
+
+async def read(http: RedfishHttp, system: parse.System) -> PowerReport:
+    """Raises `BmcError` if a log exists and cannot be read."""
+    chassis = await readings.own_chassis(http, system)
+    try:
+        entries = await logs.newest_entries(http, system)
+    except BmcError as error:
+        if error.id != "unsupported":
+            raise
+        entries = []
+    records = tuple(PowerRecord(event, each.entry.time) for each in entries if (event := event_of(each.body)))
+    manager = await resource(http, system.managers[0]) if system.managers else {}
+    clock = parse.when(parse.text(manager, "DateTime"))
+    return PowerReport(parse.chassis_flags(chassis), system.stays_off, records, clock)
+
+
+def event_of(entry: Json) -> PowerEvent | None:
+    """Return what a LogEntry says about the power. IPMI's event data outranks the vendor's words."""
+    message, code = parse.text(entry, "Message"), parse.text(entry, "EntryCode")
+    is_deasserted = code.startswith("Deassert")
+    sensor_type = ipmi_events.type_number(parse.text(entry, "SensorType"))
+    data = _EVENT_DATA.fullmatch(parse.text(entry, "MessageId")) or _EVENT_DATA.fullmatch(message)
+    if sensor_type is not None and data is not None:
+        usual_type = THRESHOLD if sensor_type == TEMPERATURE else SENSOR_SPECIFIC
+        event_type = int(data["type"], 16) if data["type"] else usual_type
+        is_deasserted |= bool(event_type & 0x80)
+        event = power_event(sensor_type, event_type & 0x7F, int(data["offset"], 16), is_deasserted=is_deasserted)
+        if event is not None:
+            return event
+    if sensor_type == TEMPERATURE and code in _TOO_HOT:
+        return PowerEvent.OVERHEATED
+    event = next((event for pattern, event in _MESSAGES.items() if pattern.search(message)), None)
+    return None if is_deasserted and event is not PowerEvent.LID_CLOSED else event

@@ -1,0 +1,58 @@
+"""What a BMC keeps about its machine's power, whatever the protocol. Much of it may be old."""
+
+from enum import StrEnum
+
+import msgspec
+
+
+class ChassisFlag(StrEnum):
+    """The flags of IPMI's Get Chassis Status (IPMI 2.0, section 28.2). Redfish has only `INTRUSION`."""
+
+    OVERLOAD = "overload"
+    INTERLOCK = "interlock"
+    POWER_FAULT = "power-fault"
+    CONTROL_FAULT = "control-fault"
+    LAST_AC_FAILED = "last-ac-failed"
+    LAST_OVERLOAD = "last-overload"
+    LAST_INTERLOCK = "last-interlock"
+    LAST_POWER_FAULT = "last-power-fault"
+    INTRUSION = "intrusion"
+    COOLING_FAULT = "cooling-fault"
+
+
+class PowerEvent(StrEnum):
+    """The meaning of a record in the event log."""
+
+    STARTED = "started"
+    MAINS_LOST = "mains-lost"
+    OVERHEATED = "overheated"
+    POWER_FAULT = "power-fault"
+    LID_OPENED = "lid-opened"
+    LID_CLOSED = "lid-closed"
+    COMMAND = "command"
+    BUTTON = "button"
+    SHUTDOWN = "shutdown"
+    WATCHDOG = "watchdog"
+
+
+class PowerRecord(msgspec.Struct, frozen=True):
+    """`stamp`: seconds on the BMC's clock, which may be wrong or count from the BMC's start. None if it has none."""
+
+    event: PowerEvent
+    stamp: float | None
+
+
+class PowerReport(msgspec.Struct, frozen=True):
+    """One reading.
+
+    Attributes:
+        flags: those that the BMC reports, and whether each is set.
+        stays_off: its power restore policy says that the machine stays off when the mains returns.
+        records: in the order of the log, the oldest first.
+        clock: the BMC's clock at the end of the reading. None if it does not tell.
+    """
+
+    flags: dict[ChassisFlag, bool] = {}
+    stays_off: bool = False
+    records: tuple[PowerRecord, ...] = ()
+    clock: float | None = None

@@ -1,0 +1,72 @@
+"""The records of IPMI and Redfish that say something about the power."""
+
+import pytest
+
+from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.ipmi.power_report import EventLog, report_of
+from plasmatui.bmc.redfish.power_report import event_of
+from plasmatui.model.power_report import ChassisFlag, PowerEvent, PowerRecord
+from plasmatui.sim.bmc.sel import Event, Sel
+
+SUPPLY = "Power Supply / Converter"
+
+
+@pytest.mark.parametrize(
+    ("sensor_type", "code", "message_id", "message", "event"),
+    [
+        ("", "Assert", "0xA0FFFF", "[PWR-0020] First AC Power on", PowerEvent.MAINS_LOST),
+        (SUPPLY, "Assert", "0xF3FFFF", "[PWR-0003] PS5 Status, Power Supply input lost (AC/DC)", None),
+        ("", "", "", "Power supply AC power loss detected power bay 1", None),
+        ("", "", "35.1", "Server power removed.", None),
+        ("PowerUnit", "Assert", "", "0x04FFFF", PowerEvent.MAINS_LOST),
+        ("PowerUnit", "Deassert", "", "0x04FFFF", None),
+        ("PowerUnit", "", "0x6F04FFFF", "", PowerEvent.MAINS_LOST),
+        ("PowerUnit", "", "0x0B04FFFF", "", None),  # a redundancy
+        ("Temperature", "Assert", "0x018000", "[GS-0001] NVSwitch Temp, 1 is not present", None),
+        ("Temperature", "Assert", "0x595A55", "", PowerEvent.OVERHEATED),
+        ("Temperature", "Upper Critical - going high", "", "", PowerEvent.OVERHEATED),
+        ("", "", "OpenBMC.0.1.CPUThermalTrip", "CPU 1 Thermal Trip.", PowerEvent.OVERHEATED),
+        ("", "Assert", "", "The chassis is open while the power is off.", PowerEvent.LID_OPENED),
+        ("", "Deassert", "", "The chassis is closed while the power is off.", PowerEvent.LID_CLOSED),
+        ("", "", "58.5", "Intrusion Alert Hardware installed.", None),
+        ("", "", "", "[MEL-0051] The system was powered off successfully.", PowerEvent.COMMAND),
+        ("", "", "", "[MEL-0051] The system was power cycled successfully.", PowerEvent.STARTED),
+    ],
+)
+def test_redfish_entries(sensor_type, code, message_id, message, event):
+    assert (
+        event_of({"SensorType": sensor_type, "EntryCode": code, "MessageId": message_id, "Message": message}) is event
+    )
+
+
+def test_only_whole_system_events_count():
+    lost = Event(100, 0x09, 0, 0x6F, b"\x04\xff\xff").encode(1)
+    of_vendor = lost[:2] + b"\xc0" + lost[3:]
+    one_supply = Event(100, 0x08, 41, 0x6F, b"\x03\xff\xff").encode(2)
+    report = report_of(b"\x00", [lost, lost[:9], of_vendor, one_supply], 130)
+    assert report.records == (PowerRecord(PowerEvent.MAINS_LOST, 100),)
+    assert ChassisFlag.LAST_AC_FAILED not in report.flags
+
+
+async def test_a_log_is_read_again_only_if_it_has_grown_and_never_in_part():
+    sel, asked, refused = Sel(lambda: 100.0), [], set()
+
+    async def ask(_, data):
+        number = int.from_bytes(data[2:4], "little")
+        asked.append(number)
+        found = None if number in refused else sel.get(number)
+        if found is None:
+            raise BmcError("rejected", "no such record")
+        return found[0].to_bytes(2, "little") + found[1]
+
+    log = EventLog(ask)
+    assert await log.records() == []
+    for _ in range(3):
+        sel.log(0x09, 0, b"\x04\xff\xff")
+    assert len(await log.records()) == 3
+    asked.clear()
+    assert (len(await log.records()), len(asked)) == (3, 1)
+    sel.log(0x07, 0, b"\x01\xff\xff")
+    refused.add(4)
+    with pytest.raises(BmcError):
+        await log.records()
