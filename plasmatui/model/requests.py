@@ -451,11 +451,13 @@ class LookSystems(msgspec.Struct, frozen=True, tag="look-systems"):
 
     `declared`: also evaluate the systems that the flake declares for them, which can take minutes per node.
     `running`: leave out those of them that are off, or have no system.
+    `in_background`: reply at once, and let monitoring read all nodes whose turn it is, even if no client stays.
     """
 
     nodes: tuple[str, ...] = ()
     declared: bool = False
     running: bool = False
+    in_background: bool = False
 
 
 RequestBody = (

@@ -263,3 +263,25 @@ async def test_a_system_is_read_once_soon_after_its_boot(looks: SystemLooks, sto
     await asyncio.sleep(30)
     assert store.systems.keys() == {"n1", "n2"}
     running.cancel()
+
+
+@pytest.mark.simulated_time
+async def test_a_request_in_the_background_starts_one_round_and_repeats_no_login(looks, store, hosts):
+    running = asyncio.create_task(looks.run(lambda: False))
+    request = wire.LookSystems(("n1", "n2"), in_background=True)
+    await looks.handlers[wire.LookSystems](None, 0, request)
+    assert store.systems == {}
+    await asyncio.sleep(5)
+    for name in ("n1", "n2"):  # a new engine hears of the services only after the command has ended
+        store.node_services(NodeServices(name, (ServiceState("iam", Health.OK),)))
+    await asyncio.sleep(15)
+    first = dict(store.systems)
+    assert first.keys() == {"n1", "n2"}
+    await looks.handlers[wire.LookSystems](None, 0, request)
+    await asyncio.sleep(10)
+    assert store.systems == first
+    await asyncio.sleep(700)
+    last = dict(store.systems)
+    await asyncio.sleep(3000)
+    assert store.systems == last
+    running.cancel()

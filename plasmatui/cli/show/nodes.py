@@ -64,6 +64,7 @@ async def _nodes(settings: Settings, node_set: str, as_json: bool, watch: bool) 
         names = pick(node_set, client.welcome.nodes)
         watcher = Watcher(client)
         snapshot = await watcher.begin()
+        expect(await client.ask(wire.LookSystems(names, in_background=True)), wire.Done)
         await _first_answers(watcher, names)
         situation = await watcher.checked_situation()
         states = [watcher.states[name] for name in names if name in watcher.states]

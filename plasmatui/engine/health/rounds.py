@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
 from plasmatui.engine.state.store import Store
@@ -42,23 +42,37 @@ class Rounds:
         self._started = time.monotonic()
         self._due = dict.fromkeys(store.nodes, self._started + min(first, FIRST))
         self._running: set[str] = set()
+        self._requested_until = float("-inf")
 
     def within(self, node: str, seconds: float) -> None:
         """Check a node out of turn."""
         self._due[node] = min(self._due.get(node, 0.0), time.monotonic() + seconds)
 
+    def request(self, urgent: Iterable[str]) -> None:
+        """Go on for one round although nobody listens, and check these nodes first."""
+        self._requested_until = time.monotonic() + self._round
+        for node in urgent:
+            if node not in self._running:
+                self.within(node, 0.0)
+
+    @property
+    def _round(self) -> float:
+        """Seconds in which each node is checked once."""
+        return max(self._interval, len(self._store.nodes) * SPACING)
+
     async def run(self, heard: Callable[[], bool]) -> None:
-        """Check until cancelled, but only while the results are `heard` by somebody."""
+        """Check until cancelled, but only while the results are `heard` by somebody, or after a `request`."""
         async with asyncio.TaskGroup() as tasks:
             while True:
                 await asyncio.sleep(TICK)
-                for node in self._take_due() if heard() else ():
+                is_wanted = heard() or time.monotonic() < self._requested_until
+                for node in self._take_due() if is_wanted else ():
                     self._running.add(node)
                     tasks.create_task(self._guarded(node), name=f"periodic check of {node}")
 
     def _take_due(self) -> list[str]:
         now, count = time.monotonic(), len(self._store.nodes)
-        interval = max(self._interval, count * SPACING)
+        interval = self._round
         due = []
         for place, node in enumerate(self._store.nodes):
             if not self._wanted(node):

@@ -247,8 +247,15 @@ class SystemLooks:
         unknown = [name for name in body.nodes if name not in self._store.nodes]
         if unknown:
             raise ProblemError("unknown-node", f"the inventory has no node {', '.join(unknown[:5])}")
-        await self.check_machines(body.nodes, declared=body.declared, running=body.running)
+        if body.in_background:
+            self._rounds.request(name for name in body.nodes or self._store.nodes if self._is_unread(name))
+        else:
+            await self.check_machines(body.nodes, declared=body.declared, running=body.running)
         return wire.Done()
+
+    def _is_unread(self, node: str) -> bool:
+        """A login that has failed keeps its own pace, however often a script asks."""
+        return node not in self._store.systems and node not in self._first_logins
 
     async def check_machines(
         self, nodes: tuple[str, ...] = (), *, declared: bool = False, running: bool = False
