@@ -51,17 +51,31 @@ class Endings:
         return bool(self.crashes) or self.has_good_run
 
 
-def restarts_since(counts: Mapping[str, int], units: Units) -> dict[str, int]:
-    """Return how often systemd has restarted each unit since its counter had this value, or 0."""
-    found = {name: unit.restarts - counts.get(name, 0) for name, unit in units.loaded.items() if unit.id == name}
-    return {name: count for name, count in found.items() if count > 0}
+def restarts_between(earlier: Units | None, units: Units) -> dict[str, int]:
+    """Return how often systemd has restarted each unit since an earlier reading. Without one, its whole counter."""
+    found = {}
+    for name, unit in units.loaded.items():
+        before = units.earlier_state(unit, earlier)
+        count = unit.restarts - (before.restarts if before else 0)
+        if unit.id == name and count > 0:
+            found[name] = count
+    return found
 
 
-def endings_of(unit: Unit, runs: int, journal: str) -> Endings:
-    """Judge a unit's last `runs` runs. `journal`: the messages about their ends as JSON lines, the oldest first."""
+def endings_of(unit: Unit, runs: int, journal: str, since: float = 0.0) -> Endings:
+    """Judge a unit's last `runs` runs.
+
+    Args:
+        journal: its last messages about the end of a run, as JSON lines, the oldest first.
+        since: when the first of these runs began. A journal that keeps only warnings also gives older failures.
+    """
     endings = Endings()
+    records_failures = False
     for line in journal.splitlines():
-        message, result = _parse_entry(line)
+        message, result, at = _parse_entry(line)
+        if at < since:
+            records_failures |= message == ENDED_BADLY
+            continue
         if message == ENDED_WELL or unit.is_planned_end(result):
             endings = Endings(has_good_run=True)
         elif message == ENDED_BADLY:
@@ -72,16 +86,16 @@ def endings_of(unit: Unit, runs: int, journal: str) -> Endings:
     restarts_only_after_failure = unit.restart_policy in _ONLY_AFTER_FAILURE and not unit.may_request_restart
     if unit.crashed or restarts_only_after_failure:
         return Endings(crashes=runs)
-    return Endings(has_good_run=unit.waits_to_restart or unit.restart_policy == "on-success")
+    return Endings(has_good_run=records_failures or unit.waits_to_restart or unit.restart_policy == "on-success")
 
 
-def _parse_entry(line: str) -> tuple[object, object]:
-    """Return the id of a message, and the unit's result that it names."""
+def _parse_entry(line: str) -> tuple[object, object, float]:
+    """Return the id of a message, the unit's result that it names, and its seconds after the kernel's start."""
     try:
         entry = json.loads(line)
-        return entry["MESSAGE_ID"], entry.get("UNIT_RESULT")
-    except (ValueError, TypeError, KeyError, RecursionError):
-        return None, None
+        return entry["MESSAGE_ID"], entry.get("UNIT_RESULT"), int(entry.get("__MONOTONIC_TIMESTAMP", 0)) / 1e6
+    except (ValueError, TypeError, KeyError, OverflowError, RecursionError):
+        return None, None, 0.0
 
 
 def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
@@ -91,12 +105,19 @@ def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
     return ("journalctl", *shown, "--boot", f"--lines={min(runs, _MAX_RUNS)}", *options, *matches)
 
 
-async def ask_endings(host: Host, units: Units, restarts: Mapping[str, int]) -> dict[str, Endings]:
-    """Return how the runs before so many restarts of these units have ended. Raises `CommandError`."""
+async def ask_endings(
+    host: Host, units: Units, restarts: Mapping[str, int], earlier: Units | None = None
+) -> dict[str, Endings]:
+    """Return how the runs before so many restarts since an `earlier` reading have ended. Raises `CommandError`."""
     names = sorted(restarts)[:MAX_UNITS]
     answers = await ask_apart(host, [_journal_argv(name, restarts[name]) for name in names]) if names else []
     journals = dict(zip(names, map(output_of, answers), strict=True))
-    return {name: endings_of(units.loaded[name], runs, journals.get(name, "")) for name, runs in restarts.items()}
+    endings = {}
+    for name, runs in restarts.items():
+        unit = units.loaded[name]
+        before = units.earlier_state(unit, earlier)
+        endings[name] = endings_of(unit, runs, journals.get(name, ""), before.began if before else 0.0)
+    return endings
 
 
 async def ask_crash_loops(host: Host, units: Units) -> set[str]:

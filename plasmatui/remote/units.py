@@ -21,9 +21,11 @@ FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=jso
 
 _PROPERTIES: Final = (
     "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart,RuntimeMaxUSec,"
-    "RestartForceExitStatus,ExecMainStartTimestampMonotonic,ActiveEnterTimestampMonotonic"
+    "RestartForceExitStatus,ExecMainStartTimestampMonotonic,ActiveEnterTimestampMonotonic,InactiveExitTimestampMonotonic"
 )
 _MULTI_USER: Final = "multi-user.target"
+_WAITS_TO_RESTART: Final = "auto-restart"
+_UPTIME: Final = re.compile(rb"\d{1,12}\.\d{1,9}")
 _SUFFIX: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
 _OF_SESSIONS: Final = re.compile(
     r"""
@@ -44,7 +46,8 @@ class Unit:
     that changes at each start. `id`: its main name. `restart_policy`: its `Restart=`.
     `has_runtime_limit`: `RuntimeMaxSec=` ends each of its runs after a while.
     `may_request_restart`: `RestartForceExitStatus=` lets it ask for a restart, whatever `Restart=` says.
-    `has_started`: its last run has become active."""
+    `has_started`: its last run has become active.
+    `began`: when its last run began, in seconds after the kernel's start, or 0 if that is not known."""
 
     active: str
     sub: str = ""
@@ -56,6 +59,7 @@ class Unit:
     has_runtime_limit: bool = False
     may_request_restart: bool = False
     has_started: bool = False
+    began: float = 0.0
 
     def is_planned_end(self, result: object) -> bool:
         """systemd calls the end at `RuntimeMaxSec=` a timeout. A unit whose start times out is never active."""
@@ -64,7 +68,7 @@ class Unit:
     @property
     def waits_to_restart(self) -> bool:
         """It has ended, and `Restart=` will start it again. systemd calls that "activating", never "failed"."""
-        return self.sub.startswith("auto-restart")
+        return self.sub.startswith(_WAITS_TO_RESTART)
 
     @property
     def crashed(self) -> bool:
@@ -80,12 +84,14 @@ class Units:
         booting: the jobs of the boot have not all ended; sshd answers long before that.
         loaded: all services, and the units that were asked for, under each of their names.
         stopping: the system is shutting down.
+        uptime: seconds after the kernel's start, or 0 if they are not known.
     """
 
     booting: bool = False
     failed: tuple[str, ...] = ()
     loaded: Mapping[str, Unit] = field(default_factory=dict)
     stopping: bool = False
+    uptime: float = 0.0
 
     @property
     def waits_for_passphrase(self) -> bool:
@@ -98,6 +104,18 @@ class Units:
     def get(self, name: str) -> Unit | None:
         """Return a unit by its name as systemctl takes it. None if the node has no such unit."""
         return self.loaded.get(name if _SUFFIX.search(name) else f"{name}.service")
+
+    def age_of(self, unit: Unit) -> float | None:
+        """Return the seconds since a unit's last run began, or None if they are not known."""
+        # A container may have an uptime of its own, whereas systemd uses the clock of the host.
+        return self.uptime - unit.began if 0 < unit.began <= self.uptime else None
+
+    def earlier_state(self, unit: Unit, earlier: Units | None) -> Unit | None:
+        """Return a unit as an earlier reading has it, unless a boot or a person has reset its counter since."""
+        if earlier is None or earlier.uptime > self.uptime:
+            return None
+        found = earlier.loaded.get(unit.id)
+        return found if found is not None and found.restarts <= unit.restarts else None
 
 
 def is_ignored(unit: str, patterns: Iterable[str]) -> bool:
@@ -120,7 +138,9 @@ def parse_failed(output: bytes) -> tuple[str, ...]:
 def units_argv(wanted: Iterable[str]) -> tuple[str, ...]:
     """Print what `parse_units` reads. `wanted` are named, because a pattern matches only units in memory."""
     show = ("systemctl", "show", f"--property={_PROPERTIES}", "--", "*.service", _MULTI_USER, *wanted)
-    return ("sh", "-c", "; echo --; ".join(("systemctl is-system-running", shlex.join(FAILED_ARGV), shlex.join(show))))
+    parts = ("systemctl is-system-running", shlex.join(FAILED_ARGV), shlex.join(show))
+    # The uptime comes last, so that no unit is younger. The exit status stays that of systemctl.
+    return ("sh", "-c", "; echo --; ".join(parts) + " && echo -- && cat /proc/uptime")
 
 
 async def read_units(host: Host, wanted: Iterable[str], limit: float) -> Units:
@@ -130,7 +150,7 @@ async def read_units(host: Host, wanted: Iterable[str], limit: float) -> Units:
     async def question() -> Units:
         ran = await host.run(argv, limit=limit)
         # A missing part would read as "no unit has failed".
-        _, failed, shown = (part.strip() for part in _parts(ran.out))
+        _, failed, shown, _ = (part.strip() for part in _parts(ran.out))
         missing = not ran.err.strip() and not (failed and (shown or ran.status == 0))
         if missing or SYSTEMD_AWAY.search(ran.err):
             raise NoAnswerError(host.node, ("systemctl",), ran)
@@ -147,17 +167,31 @@ def units_of(done: Completed | None) -> Units | None:
 
 
 def _parts(output: bytes) -> list[bytes]:
-    return [*re.split(rb"^--$", output, maxsplit=2, flags=re.MULTILINE), b"", b""][:3]
+    return [*re.split(rb"^--$", output, maxsplit=3, flags=re.MULTILINE), b"", b"", b""][:4]
+
+
+def _timestamp(values: Mapping[str, str], name: str) -> float:
+    """Return seconds after the kernel's start, or 0."""
+    digits = values.get(f"{name}TimestampMonotonic", "")[:20]
+    return int(digits) / 1e6 if digits.isdecimal() else 0.0
 
 
 def _has_started(values: Mapping[str, str]) -> bool:
-    forked, active = (values.get(f"{name}TimestampMonotonic", "")[:20] for name in ("ExecMainStart", "ActiveEnter"))
-    return forked.isdecimal() and active.isdecimal() and 0 < int(forked) <= int(active)
+    return 0 < _timestamp(values, "ExecMainStart") <= _timestamp(values, "ActiveEnter")
+
+
+def _began(values: Mapping[str, str]) -> float:
+    """A unit also leaves the inactive state when it begins to wait for its restart. It has no main process until its
+    `ExecStartPre=` has ended."""
+    left_inactive = _timestamp(values, "InactiveExit")
+    if values.get("SubState", "").startswith(_WAITS_TO_RESTART):
+        return _timestamp(values, "ExecMainStart") or left_inactive
+    return left_inactive
 
 
 def parse_units(output: bytes) -> Units:
     """Parse the output of `units_argv`. What is missing counts as unknown."""
-    state, failed, shown = _parts(output)
+    state, failed, shown, uptime = _parts(output)
     loaded: dict[str, Unit] = {}
     for block in shown.decode(errors="replace").split("\n\n"):
         values = dict(line.partition("=")[::2] for line in block.splitlines())
@@ -175,7 +209,10 @@ def parse_units(output: bytes) -> Units:
             values.get("RuntimeMaxUSec", "infinity") != "infinity",
             bool(values.get("RestartForceExitStatus")),
             _has_started(values),
+            _began(values),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
     booting = state.strip() in (b"initializing", b"starting")
-    return Units(booting, parse_failed(failed), loaded, stopping=state.strip() == b"stopping")
+    seconds = _UPTIME.match(uptime.strip())
+    stopping = state.strip() == b"stopping"
+    return Units(booting, parse_failed(failed), loaded, stopping, float(seconds[0]) if seconds else 0.0)

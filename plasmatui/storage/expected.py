@@ -1,7 +1,7 @@
-"""Which storage a boot must bring up. Monitoring and the health gate both ask here. Pure functions.
+"""Which storage a node should have. Pure functions.
 
-That is only what the node's configuration mounts or imports by itself. What a person unlocks after each boot, and a
-pool that a job imports, is never expected.
+These are two questions. `expected_storage` says what a boot must bring up, and both monitoring and the health gate ask
+it. `kept_mounts` says what else must not vanish while the node runs.
 """
 
 from __future__ import annotations
@@ -21,8 +21,7 @@ _VIRTUAL_DEVICE: Final = re.compile(r"dm-|loop|nbd")
 class Holdings(msgspec.Struct, frozen=True, omit_defaults=True):
     """Storage that a node is expected to have. For the first three attributes, see `Presence`.
 
-    `came_up`: the optional mount points that the present boot was seen to bring up. They stay expected if a person
-    mounts them again after a repair, unlike those that only an earlier boot has brought up.
+    `came_up`: the mount points that any boot was seen to bring up by itself.
     """
 
     mounted: tuple[str, ...] = ()
@@ -58,6 +57,9 @@ class Holdings(msgspec.Struct, frozen=True, omit_defaults=True):
 def expected_storage(now: Presence, earlier: Holdings, data_disks: Collection[str] = ()) -> Holdings:
     """Return the storage that a boot of this node must bring up.
 
+    That is what its configuration requires, and each optional file system that a boot has once brought up. What only a
+    person or a job has ever mounted or imported is not expected.
+
     Args:
         earlier: the answer at the last reading. What has gone missing since stays expected.
         data_disks: mount points that the inventory names.
@@ -67,11 +69,31 @@ def expected_storage(now: Presence, earlier: Holdings, data_disks: Collection[st
         return Holdings(earlier.mounted, arrays, _expected_pools(now, earlier, earlier.mounted), earlier.came_up)
     optional = now.optional_paths(data_disks)
     required = {entry.path for entry in now.fstab if entry.always} - optional
-    came_up_by_itself = optional.intersection(now.mounted) - now.mounted_by_hand
-    is_gone = optional.intersection(earlier.mounted).difference(now.mounted)
-    mounted = tuple(sorted(required | came_up_by_itself | is_gone))
-    came_up = tuple(sorted(came_up_by_itself | is_gone.intersection(earlier.came_up)))
-    return Holdings(mounted, arrays, _expected_pools(now, earlier, mounted), came_up)
+    configured = required | optional
+    needs_person = {path for path, by_hand in now.mounted_by_hand.items() if by_hand.needs_person}
+    came_up_now = configured.intersection(now.mounted).difference(now.mounted_by_hand)
+    came_up = came_up_now | (configured.intersection(earlier.came_up) - needs_person)
+    mounted = tuple(sorted(required | came_up))
+    return Holdings(mounted, arrays, _expected_pools(now, earlier, mounted), tuple(sorted(came_up)))
+
+
+def kept_mounts(
+    now: Presence, earlier: Mapping[str, tuple[str, ...]], devices: Collection[str]
+) -> dict[str, tuple[str, ...]]:
+    """Return the file systems that a person has mounted and that must not vanish, each with its disks.
+
+    The person may unmount one again, or unplug a USB disk. So one that is gone stays in the answer only if a built-in
+    disk has gone with it.
+
+    Args:
+        earlier: the answer at the last reading of the same boot.
+        devices: the kernel's names of the node's disks. Empty if they could not be read.
+    """
+    if now.mounted is None or not devices:
+        return dict(earlier)
+    vanished = {path: disks for path, disks in earlier.items() if not set(disks).issubset(devices)}
+    mounted = {path: each.built_in_disks or earlier.get(path, ()) for path, each in now.mounted_by_hand.items()}
+    return {path: disks for path, disks in (vanished | mounted).items() if disks}
 
 
 def _expected_arrays(now: Presence, earlier: Holdings) -> dict[str, tuple[str, ...]]:

@@ -13,6 +13,7 @@ from plasmatui.storage.mount_table import unescape
 MAPPER: Final = "/dev/mapper/"
 
 _DEVICE: Final = re.compile(r"/dev/|(?:UUID|LABEL|PARTUUID|PARTLABEL|ID)=")
+_VOLUME: Final = re.compile(r"/dev/(?:md|dm-|disk/by-id/(?:md|dm|lvm)-|(?!disk/)[^/]+/)")
 _NOT_ALWAYS: Final = frozenset(("noauto", "x-systemd.automount", "comment=systemd.automount"))
 _NOT_LOCAL: Final = frozenset(("_netdev", "bind", "rbind"))
 _WANTED_BY: Final = ("x-systemd.wanted-by=", "x-systemd.required-by=")
@@ -38,6 +39,18 @@ class FstabEntry:
     def pool(self) -> str:
         """Its ZFS pool, or ""."""
         return self.source.partition("/")[0] if self.kind == "zfs" else ""
+
+    @property
+    def disk_device(self) -> str:
+        """The path of its disk or partition. "" for a pool, an array or a volume, which software must assemble."""
+        if self.pool or _VOLUME.match(self.source):
+            return ""
+        if self.source.startswith("/"):
+            return self.source
+        tag, _, value = self.source.partition("=")
+        # udev writes the other characters of a label as hexadecimal numbers.
+        name = re.sub(r"[^\w#+.:=@\x80-\U0010ffff-]", lambda found: f"\\x{ord(found[0]):02x}", value.strip("\"'"))
+        return f"/dev/disk/by-{tag.lower()}/{name}"
 
     @property
     def units(self) -> tuple[str, ...]:

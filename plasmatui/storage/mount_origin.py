@@ -1,17 +1,18 @@
 """Tell the file systems that a boot has mounted by itself from those that a person or a job has mounted since.
 
 fstab does not show that for an entry with `nofail`: the boot tries it, and goes on if its disk is absent or locked.
-Sources: org.freedesktop.systemd1(5) for the timestamps, and crypttab(5).
+Sources: org.freedesktop.systemd1(5) for the timestamps, crypttab(5) and lsblk(8).
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.remote.apart import ask_apart, output_of
 from plasmatui.storage.fstab import MAPPER, parse_fstab
+from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -19,7 +20,8 @@ if TYPE_CHECKING:
 _TARGET: Final = "multi-user.target"
 _BEGUN: Final = "InactiveExitTimestampMonotonic"
 _ACTIVE: Final = "ActiveEnterTimestampMonotonic"
-_SHOW: Final = ("systemctl", "show", f"--property=Id,Where,{_BEGUN},{_ACTIVE}", "--", _TARGET)
+_SHOW: Final = ("systemctl", "show", f"--property=Id,Where,{_BEGUN},{_ACTIVE}", "--")
+LAYERS_ARGV: Final = ("lsblk", "--inverse", "--raw", "--noheadings", "--output=TYPE,NAME,TRAN", "--")
 FINISH_ARGV: Final = ("systemctl", "show", "--value", "--property=FinishTimestampMonotonic")
 CRYPTTAB_ARGV: Final = ("cat", "/etc/crypttab")
 BOOTED_FSTAB_ARGV: Final = ("cat", "/run/booted-system/etc/fstab")
@@ -27,12 +29,18 @@ BOOTED_FSTAB_ARGV: Final = ("cat", "/run/booted-system/etc/fstab")
 
 @dataclass(frozen=True)
 class Mount:
-    """A mounted file system. `begun`, `active`: microseconds after the kernel's start, or 0 if they are not known."""
+    """A mounted file system.
+
+    Attributes:
+        begun, active: microseconds after the kernel's start, or 0 if they are not known.
+        encrypted: the encrypted devices below it, each with the time at which it was opened, or 0.
+    """
 
     path: str
     source: str
     begun: int = 0
     active: int = 0
+    encrypted: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def is_by_systemd(self) -> bool:
@@ -47,23 +55,47 @@ class Boot:
     Attributes:
         services_started: when it reached multi-user.target, which waits for no file system with `nofail`.
         finished: when its last job ended, which may have been the wait for such a file system.
-        self_unlocking: the encrypted devices that it opens without a person.
+        crypttab: see `parse_crypttab`.
         fstab_paths: the mount points of the system that was booted, or None if they are not known.
     """
 
     services_started: int
     finished: int
-    self_unlocking: frozenset[str] = frozenset()
+    crypttab: Mapping[str, bool] = field(default_factory=dict)
     fstab_paths: frozenset[str] | None = None
+
+    def is_before_services(self, time: int) -> bool:
+        return not self.services_started or time <= self.services_started
+
+
+@dataclass(frozen=True)
+class ByHand:
+    """What is known of a file system that the boot has not mounted by itself.
+
+    Attributes:
+        needs_person: crypttab says that no boot can unlock it.
+        built_in_disks: the kernel's names of the disks below it, without those on USB.
+    """
+
+    needs_person: bool = False
+    built_in_disks: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Layers:
+    """The devices below a file system."""
+
+    encrypted: tuple[str, ...] = ()
+    built_in_disks: tuple[str, ...] = ()
 
 
 def is_mounted_by_hand(mount: Mount, boot: Boot) -> bool:
-    """Whether the next boot cannot be expected to mount this file system."""
-    if not boot.services_started or mount.active <= boot.services_started:
+    """Whether the present boot has not mounted this file system by itself."""
+    if boot.is_before_services(mount.active):
         return False
     if not mount.is_by_systemd:
         return True
-    if mount.source.startswith(MAPPER) and mount.source not in boot.self_unlocking:
+    if not all(_was_opened_by_boot(device, opened, boot) for device, opened in mount.encrypted.items()):
         return True  # a person may have unlocked it while the boot was still waiting for it
     if not boot.finished or mount.active <= boot.finished:
         return False
@@ -71,49 +103,98 @@ def is_mounted_by_hand(mount: Mount, boot: Boot) -> bool:
     return not was_added_by_an_update
 
 
-def parse_self_unlocking(crypttab: str) -> frozenset[str]:
-    """Return the devices of crypttab that are opened at each boot, with a key file or a TPM."""
-    devices = set()
+def _was_opened_by_boot(device: str, opened: int, boot: Boot) -> bool:
+    """The devices that NixOS opens in its initrd are not in crypttab."""
+    if device in boot.crypttab:
+        return boot.crypttab[device]
+    return opened > 0 and boot.is_before_services(opened)
+
+
+def parse_crypttab(crypttab: str) -> dict[str, bool]:
+    """Return for each device whether every boot opens it without a person, with a key file or a TPM."""
+    devices = {}
     for line in crypttab.splitlines():
         fields = line.split()
-        if len(fields) < 3 or fields[0].startswith("#"):
+        if len(fields) < 2 or fields[0].startswith("#"):
             continue
-        options = {option.partition("=")[0] for field in fields[3:4] for option in field.split(",")}
-        has_key = fields[2] not in ("none", "-") or "tpm2-device" in options
-        if has_key and "noauto" not in options:
-            devices.add(MAPPER + fields[0])
-    return frozenset(devices)
+        name, _, key, option_list = (*fields, "-", "")[:4]
+        options = {option.partition("=")[0] for option in option_list.split(",")}
+        has_key = key not in ("none", "-") or "tpm2-device" in options
+        devices[MAPPER + name] = has_key and "noauto" not in options
+    return devices
 
 
-async def ask_mounted_by_hand(host: Host, sources: Mapping[str, str]) -> frozenset[str]:
+def parse_layers(output: str) -> Layers:
+    """Read the output of `LAYERS_ARGV`. It is empty for a source that is no block device."""
+    encrypted, disks = set(), set()
+    for line in output.splitlines():
+        kind, name, transport = (*line.split(), "", "", "")[:3]
+        if kind == "crypt":
+            encrypted.add(MAPPER + name)
+        elif kind == "disk" and transport != "usb":
+            disks.add(clean_line(name, 40))
+    return Layers(tuple(sorted(encrypted)), tuple(sorted(disks)))
+
+
+async def ask_mounted_by_hand(host: Host, sources: Mapping[str, str]) -> dict[str, ByHand]:
     """Return those of these mount points that `is_mounted_by_hand`. Raises `CommandError`.
 
     Args:
         sources: the device of each mount point, as the kernel lists them.
     """
     if not sources:
-        return frozenset()
-    questions = ((*_SHOW, *sources), FINISH_ARGV, CRYPTTAB_ARGV, BOOTED_FSTAB_ARGV)
+        return {}
+    questions = ((*_SHOW, _TARGET, *sources), FINISH_ARGV, CRYPTTAB_ARGV, BOOTED_FSTAB_ARGV)
     shown, finish, crypttab, booted_fstab = await ask_apart(host, questions)
-    if shown is None or finish is None:  # nothing is expected of them until systemd answers
-        return frozenset(sources)
-    units = {}
-    for block in output_of(shown).split("\n\n"):
-        values = dict(line.partition("=")[::2] for line in block.splitlines())
-        units[values.get("Where") or values.get("Id")] = values
+    if shown is None or finish is None:  # nothing is learnt of them until systemd answers
+        return dict.fromkeys(sources, ByHand())
+    units = {values.get("Where") or values.get("Id"): values for values in _blocks(output_of(shown))}
     boot = Boot(
         services_started=_number(units.get(_TARGET, {}).get(_ACTIVE, "")),
         finished=_number(output_of(finish)),
-        self_unlocking=parse_self_unlocking(output_of(crypttab)),
+        crypttab=parse_crypttab(output_of(crypttab)),
         fstab_paths=frozenset(entry.path for entry in parse_fstab(output_of(booted_fstab))) or None,
     )
-    by_hand = set()
-    for path, source in sources.items():
-        values = units.get(path, {})
-        mount = Mount(path, source, _number(values.get(_BEGUN, "")), _number(values.get(_ACTIVE, "")))
+    late = [path for path in sources if not boot.is_before_services(_number(units.get(path, {}).get(_ACTIVE, "")))]
+    layers = await _ask_layers(host, {sources[path] for path in late})
+    encrypted = {device for each in layers.values() for device in each.encrypted}
+    opened = await _ask_opened(host, encrypted - boot.crypttab.keys())
+    by_hand = {}
+    for path in late:
+        source = sources[path]
+        if source not in layers:
+            by_hand[path] = ByHand()
+            continue
+        devices = {*layers[source].encrypted, *boot.crypttab.keys() & {source}}
+        begun, active = _number(units[path].get(_BEGUN, "")), _number(units[path][_ACTIVE])
+        mount = Mount(path, source, begun, active, {device: opened.get(device, 0) for device in devices})
         if is_mounted_by_hand(mount, boot):
-            by_hand.add(path)
-    return frozenset(by_hand)
+            needs_person = any(boot.crypttab.get(device) is False for device in devices)
+            by_hand[path] = ByHand(needs_person, layers[source].built_in_disks)
+    return by_hand
+
+
+async def _ask_layers(host: Host, sources: Collection[str]) -> dict[str, Layers]:
+    """A source is left out if lsblk hangs."""
+    asked = sorted(sources)
+    answers = await ask_apart(host, [(*LAYERS_ARGV, source) for source in asked]) if asked else []
+    outputs = {source: output_of(done) for source, done in zip(asked, answers, strict=True) if done is not None}
+    return {source: parse_layers(output) for source, output in outputs.items()}
+
+
+async def _ask_opened(host: Host, devices: Collection[str]) -> dict[str, int]:
+    """Return when systemd has first seen each of these devices."""
+    asked = sorted(devices)
+    if not asked:
+        return {}
+    (shown,) = await ask_apart(host, [(*_SHOW, *asked)])
+    times = (_number(values.get(_ACTIVE, "")) for values in _blocks(output_of(shown)))
+    return dict(zip(asked, times, strict=False))
+
+
+def _blocks(shown: str) -> list[dict[str, str]]:
+    """Return the properties of each unit in an output of `systemctl show`."""
+    return [dict(line.partition("=")[::2] for line in block.splitlines()) for block in shown.split("\n\n")]
 
 
 def _number(text: str) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 import re
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import Completed
@@ -13,7 +13,7 @@ from plasmatui.nix import mirrors
 from plasmatui.remote.answers import is_silent, until_answered
 from plasmatui.remote.apart import ask_apart, output_of
 from plasmatui.storage.fstab import FstabEntry, parse_fstab
-from plasmatui.storage.mount_origin import ask_mounted_by_hand
+from plasmatui.storage.mount_origin import ByHand, ask_mounted_by_hand
 from plasmatui.storage.mount_table import MOUNTS_ARGV, mount_sources
 
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ class Presence:
     pools: frozenset[str] | None
     configured_pools: frozenset[str] | None
     is_container: bool
-    mounted_by_hand: frozenset[str] = frozenset()
+    mounted_by_hand: Mapping[str, ByHand] = field(default_factory=dict)
 
     def unmounted(self) -> list[FstabEntry]:
         """Return the file systems that each boot tries to mount, and that are known not to be mounted."""
@@ -97,14 +97,11 @@ def _configured_pools(fstab: Sequence[FstabEntry], units: Units | None) -> froze
     return frozenset(with_unit - only_on_demand | {entry.pool for entry in fstab if entry.pool and entry.always})
 
 
-async def with_details(
-    host: Host, presence: Presence, *, data_disks: Collection[str] = (), came_up: Collection[str] = ()
-) -> Presence:
+async def with_details(host: Host, presence: Presence, *, data_disks: Collection[str] = ()) -> Presence:
     """Find out which mount points are links, and which were mounted by hand. Raises `CommandError`.
 
     Args:
         data_disks: mount points that the inventory names.
-        came_up: those that this boot is known to have brought up, even if a person has mounted them again since.
     """
     if presence.mounted is None:
         return presence
@@ -112,9 +109,9 @@ async def with_details(
     real_paths = await _real_paths(host, [path for path in wanted if path not in presence.mounted])
     real_paths |= {path: path for path in presence.mounted}
     mounted = {path: presence.mounted[real] for path, real in real_paths.items() if real in presence.mounted}
-    doubtful = sorted(presence.optional_paths(data_disks).intersection(mounted).difference(came_up))[:_MAX_PATHS]
+    doubtful = sorted(presence.optional_paths(data_disks).intersection(mounted))[:_MAX_PATHS]
     by_hand = await ask_mounted_by_hand(host, {real_paths[path]: mounted[path] for path in doubtful})
-    mounted_by_hand = frozenset(path for path in doubtful if real_paths[path] in by_hand)
+    mounted_by_hand = {path: by_hand[real_paths[path]] for path in doubtful if real_paths[path] in by_hand}
     return replace(presence, mounted=mounted, mounted_by_hand=mounted_by_hand)
 
 
@@ -128,16 +125,24 @@ async def _real_paths(host: Host, paths: Sequence[str]) -> dict[str, str]:
     return dict(zip(asked, targets, strict=True)) if len(targets) == len(asked) else {}
 
 
-async def read_presence(host: Host, units: Units, came_up: Collection[str] = ()) -> Presence:
-    """Ask a node what it has. For `came_up`, see `with_details`. Raises `CommandError`."""
+async def read_presence(host: Host, units: Units) -> Presence:
+    """Ask a node what it has. Raises `CommandError`."""
 
     async def ask() -> Presence:
         answers = await ask_apart(host, QUESTIONS)
         if any(answer is not None and is_silent(answer) for answer in answers):  # it is believed the second time
             answers = await ask_apart(host, QUESTIONS)
-        return await with_details(host, parse_presence(answers, units), came_up=came_up)
+        return await with_details(host, parse_presence(answers, units))
 
     return await until_answered(ask)
+
+
+async def ask_absent_devices(host: Host, entries: Sequence[FstabEntry]) -> frozenset[str]:
+    """Return the mount points of those entries whose disk the node says it lacks. Raises `CommandError`."""
+    asked = [entry for entry in entries if entry.disk_device][:_MAX_PATHS]
+    answers = await ask_apart(host, [("test", "-e", entry.disk_device) for entry in asked]) if asked else []
+    statuses = (None if done is None or done.err else done.status for done in answers)
+    return frozenset(entry.path for entry, status in zip(asked, statuses, strict=True) if status == 1)
 
 
 if not TYPE_CHECKING:

@@ -12,7 +12,7 @@ from plasmatui.model.command import Completed
 from plasmatui.model.words import Health
 from plasmatui.operations.members import gate
 from plasmatui.operations.members.subject import Subject
-from plasmatui.operations.members.verdict import NodeHealth, Sample, ailments, baseline, problems
+from plasmatui.operations.members.verdict import NodeHealth, Sample, ailments, baseline, older_problems, problems
 from plasmatui.remote.unit_endings import Endings
 from plasmatui.remote.units import Unit, Units
 from plasmatui.storage.expected import Holdings
@@ -69,6 +69,14 @@ def test_node_must_be_as_well_as_before_and_run_its_services(before, after, expe
     assert [each.text for each in problems(after, baseline([before]))] == expected
 
 
+@pytest.mark.parametrize(
+    ("before", "is_older"),
+    [(sample(Health.UNKNOWN, "failed", failed=("etcd.service",)), True), (STOPPED, False), (WELL, False)],
+)
+def test_only_a_service_that_had_failed_has_a_fault_from_before_the_change(before, is_older):
+    assert bool(older_problems(sample(Health.UNKNOWN, "failed"), baseline([before]))) is is_older
+
+
 def test_healthy_member_and_service_that_cannot_be_asked_are_no_ailments():
     assert ailments(member()) == ailments(sample(Health.FAILED, askable=False)) == []
     assert str(baseline([WELL])) == "healthy: etcd"
@@ -83,7 +91,7 @@ class Gate(StepWork):
         self.policy = self.site.inventory().policy
         self.policy.check, self.site.inventory().ignore_sensors, self.site.inventory().services = "", {}, {}
         self.host = AsyncMock(**{"run.return_value": Completed(1)})
-        answer(monkeypatch, gate, system=self.host, healthy="", health_hooks=(), storage_of_this_boot=Holdings())
+        answer(monkeypatch, gate, system=self.host, healthy="", health_hooks=(), monitored_storage=Holdings())
         answer(monkeypatch, gate, ask_crash_loops=set(), faulty_units=set())
         answer(monkeypatch, gate, read_presence=Presence({}, (), {}, frozenset(), None, False))
         monkeypatch.setattr(gate, "sample_of", self._sample)
@@ -99,7 +107,7 @@ class Gate(StepWork):
         found = self.readings[max(at for at in self.readings if at <= self.seconds)]
         return replace(found, units=units or found.units)
 
-    async def _endings(self, _, __, restarts):
+    async def _endings(self, _, __, restarts, earlier):
         return dict.fromkeys(restarts, self.endings)
 
     async def _compare(self, *_):
@@ -149,11 +157,11 @@ async def test_gate_decides_as_soon_as_it_can(work, readings, options, passes, s
     assert seconds <= work.seconds <= seconds + 2 * gate.MAX_INTERVAL
 
 
-@pytest.mark.parametrize(("endings", "is_watched"), [(Endings(has_good_run=True), False), (Endings(), True)])
-async def test_restart_without_a_crash_fails_nothing(work, endings, is_watched):
+@pytest.mark.parametrize("endings", [Endings(has_good_run=True), Endings()])
+async def test_restarts_of_a_unit_that_was_never_steady_delay_nothing_without_a_crash(work, endings):
     work.endings = endings
     assert await work.wait({second: restarted(second + 1) for second in range(100)}) is None
-    assert (work.seconds >= gate.SOAK) is is_watched
+    assert work.seconds < gate.SOAK
 
 
 async def test_boot_is_compared_at_intervals_and_at_once_by_a_new_engine(work):

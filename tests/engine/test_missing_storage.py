@@ -73,7 +73,7 @@ def mount_data(machine, *, second):
     )
 
 
-async def test_an_optional_disk_only_warns_unless_the_last_boot_has_brought_it_up(site, machine):
+async def test_an_optional_disk_only_warns_unless_a_boot_has_once_brought_it_up(site, machine):
     machine.fstab += f"{DISK} /data xfs nofail 0 2\n"
     machine.failed_units = '[{"unit": "data.mount"}]'
     assert await findings(site) == {"storage-not-mounted": ("/data",)}
@@ -85,7 +85,7 @@ async def test_an_optional_disk_only_warns_unless_the_last_boot_has_brought_it_u
         (0, 500, "storage-not-mounted"),
         (1, 5, "storage-missing"),
         (1, 500, "storage-missing"),  # it was mounted again after a repair
-        (2, 500, "storage-not-mounted"),
+        (2, 500, "storage-missing"),
     ):
         machine.boots = boots
         await findings(site)

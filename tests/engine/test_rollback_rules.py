@@ -39,8 +39,16 @@ def work(monkeypatch):
     answer(monkeypatch, go_back, **dict.fromkeys((*inert, "sample_of", "restart_for_rollback", "ask_batch")))
     answer(monkeypatch, go_back, observe_nixos=ON_OLD, observe_own=ON_OLD, wait_for_life=Signs(Life.ANSWERS))
     answer(monkeypatch, go_back, system=Mock(), known_marks=Mock(marks={}), on_trial=Subject("new", "first"))
-    answer(monkeypatch, go_back, wait_healthy="well", problems=(), fellow_victims=(), read_changes=(), trial_boot=None)
-    answer(monkeypatch, go_back, read_boot_id="first", lines_before_boot=("a panic",))
+    answer(
+        monkeypatch,
+        go_back,
+        wait_healthy="well",
+        older_problems=(),
+        fellow_victims=(),
+        read_changes=(),
+        trial_boot=None,
+    )
+    answer(monkeypatch, go_back, read_boot_id="first", lines_before_boot=("a panic",), was_drained=False)
     monkeypatch.setattr(go_back, "reset_error", AsyncMock(return_value=NodeFailedError(RESET, "")))
     return StepWork()
 
@@ -74,18 +82,37 @@ async def test_system_that_was_the_default_before_is_never_rejected(work):
     assert marks() == []
 
 
+def lacks_storage(*, is_hardware):
+    problem = Problem("storage-missing", "", part="storage /data", is_hardware=is_hardware)
+    return UnhealthyError(NodeFailedError(problem.id, "a disk is missing"), Faults.of([problem]))
+
+
+DEAD_DISK, UNMOUNTABLE = lacks_storage(is_hardware=True), lacks_storage(is_hardware=False)
+FAILED_BEFORE = {"older_problems": (Problem("", "", "a"),)}
+INNOCENT, MIGRATED = "was not the cause", "may have migrated"
+
+
 @pytest.mark.parametrize(
-    ("on_old_system", "last_mark"),
+    ("why", "on_old_system", "verdict"),
     [
-        ({"wait_healthy": unhealthy("a")}, Mark.NONE),
-        ({"wait_healthy": unhealthy("b")}, Mark.REJECTED),
-        ({"problems": (Problem("", "", "a"),)}, Mark.NONE),
+        (unhealthy("a"), FAILED_BEFORE, [INNOCENT]),
+        (unhealthy("a"), {**FAILED_BEFORE, "was_drained": True}, []),
+        (unhealthy("a"), {"wait_healthy": unhealthy("a")}, [MIGRATED]),
+        (unhealthy("a"), {"wait_healthy": unhealthy("b")}, [MIGRATED]),
+        (NodeFailedError("activation-failed", ""), {"wait_healthy": unhealthy("a")}, [MIGRATED]),
+        (DEAD_DISK, {"wait_healthy": DEAD_DISK}, [INNOCENT]),
+        (UNMOUNTABLE, {"wait_healthy": UNMOUNTABLE}, [MIGRATED]),
+        (DEAD_DISK, {}, []),
+        (unhealthy("a"), {"wait_healthy": DEAD_DISK}, []),
     ],
 )
-async def test_fault_that_the_old_system_has_too_rejects_nothing(work, monkeypatch, on_old_system, last_mark):
+async def test_update_is_innocent_only_with_evidence_from_before_it_or_of_hardware(
+    work, monkeypatch, why, on_old_system, verdict
+):
     answer(monkeypatch, go_back, known_marks=Mock(marks={"new": Mark.UNTRIED}), **on_old_system)
-    error = await go_back.go_back(work, CHANGE, unhealthy("a"))
-    assert (marks()[-1], "same fault" in error.message) == (last_mark, last_mark is Mark.NONE)
+    error = await go_back.go_back(work, CHANGE, why)
+    assert [words for words in (INNOCENT, MIGRATED) if words in error.message] == verdict
+    assert marks()[-1] is (Mark.NONE if verdict == [INNOCENT] else Mark.REJECTED)
     assert work.record.after == "generation 5 again"
 
 

@@ -1,6 +1,7 @@
 """Which storage counts as missing, and what a list that cannot be read leaves as it was."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -17,7 +18,7 @@ from plasmatui.storage.presence import Presence
 from tests.support.stepwork import answer
 
 EMPTY = Presence({}, (), {}, frozenset(), frozenset({"tank"}), False)
-HAD = Holdings(("/data",), {"md0": ("sda",)}, ("tank",))
+HAD = Holdings(("/data",), {"md0": ("sda",)}, ("tank",), came_up=("/data",))
 
 
 def having(fstab="", **fields):
@@ -77,12 +78,19 @@ def test_silence_of_zpool_ends_only_the_faults_of_pools_that_are_imported(only_f
 
 
 @pytest.mark.parametrize(
-    ("services", "finish", "begun", "by_hand"),
-    [(20, b"90", 499, {"/data"}), (20, b"0", 499, set()), (0, b"0", 500, set()), (20, None, 499, {"/data"})],
+    ("services", "finish", "begun", "lsblk", "by_hand"),
+    [
+        (20, b"90", 499, Completed(0), {"/data"}),
+        (20, b"0", 499, Completed(0), set()),
+        (20, b"0", 499, None, {"/data"}),
+        (0, b"0", 500, Completed(0), set()),
+        (20, None, 499, Completed(0), {"/data"}),
+    ],
 )
-async def test_late_mount_is_the_boots_own_only_while_that_runs(monkeypatch, services, finish, begun, by_hand):
+async def test_late_mount_is_the_boots_own_only_while_that_runs(monkeypatch, services, finish, begun, lsblk, by_hand):
     target = f"Id=multi-user.target\nActiveEnterTimestampMonotonic={services}"
     mount = f"Where=/data\nInactiveExitTimestampMonotonic={begun}\nActiveEnterTimestampMonotonic=500"
     shown = Completed(0, f"{target}\n\n{mount}".encode())
-    answer(monkeypatch, mount_origin, ask_apart=(shown, finish and Completed(0, finish), None, None))
-    assert await mount_origin.ask_mounted_by_hand(None, {"/data": "/dev/sdb"}) == by_hand
+    answers = [(shown, finish and Completed(0, finish), None, None), (lsblk,)]
+    monkeypatch.setattr(mount_origin, "ask_apart", AsyncMock(side_effect=answers))
+    assert (await mount_origin.ask_mounted_by_hand(None, {"/data": "/dev/sdb"})).keys() == by_hand

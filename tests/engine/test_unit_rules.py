@@ -94,7 +94,7 @@ def test_unit_that_had_failed_before_the_upgrade_only_warns():
 
 
 def test_unit_with_two_names_is_restarted_once():
-    assert unit_endings.restarts_since({}, job(2)) == {"job": 2}
+    assert unit_endings.restarts_between(None, job(2)) == {"job": 2}
 
 
 @pytest.mark.parametrize(

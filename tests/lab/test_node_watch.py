@@ -1,9 +1,12 @@
 """The watch on a node with real systemd, sshd and file systems."""
 
+import json
 import os
+import re
 import time
 
 from tests.lab.node.marks import REAL_NODE
+from tests.lab.node.node import FIRST
 from tests.support.watched import headlines
 
 pytestmark = REAL_NODE
@@ -86,3 +89,29 @@ def test_harmless_habits_fail_no_update_and_a_dead_disk_rejects_no_system(contai
     generations = container.json("generations", "node01")["nodes"]["node01"]["generations"]
     assert [each["mark"] for each in generations] == ["", "good", "good"]
     assert ("storage-missing", "/srv/data") in faults()
+
+
+def last_error(container):
+    return container.json("ops", "list")["operations"][0]["nodes"]["node01"]["error"]["message"]
+
+
+def next_plan_warns(container):
+    return "has failed here before" in json.dumps(container.json("update", "node01", "--plan"))
+
+
+def test_steady_service_that_dies_with_status_0_is_rolled_back(container):
+    container.lab.next_system(extraService='Restart=always\nExecStart=/bin/sh -c "(sleep 2; exit 1) | cat"')
+    assert container.update("--soak", "8", settle=8) == 1
+    assert re.search("extra.service ran steadily before.*healthy again", last_error(container))
+    container.assert_runs(FIRST)
+    assert next_plan_warns(container)
+
+
+def test_update_that_migrates_data_keeps_its_warning(container):
+    """The old version refuses the data of the new one."""
+    container.lab.next_system(extraService='ExecStart=/bin/sh -c "test ! -e /var/migrated && exec sleep infinity"')
+    assert container.update("--soak", "1") == 0
+    container.lab.next_system(extraService='ExecStart=/bin/sh -c "touch /var/migrated; sleep 1; exit 1"')
+    assert container.update("--soak", "5", settle=5) == 1
+    assert re.search("extra.service has failed.*may have migrated", last_error(container))
+    assert next_plan_warns(container)

@@ -79,13 +79,19 @@ def test_the_gate_rejects_a_system_that_has_lost_a_file_system(site, messages):
 
 
 @pytest.mark.many
-@pytest.mark.parametrize("fault", ["data-disk-gone", pytest.param("unit-crash-loop", marks=pytest.mark.slow)])
-def test_a_system_is_not_rejected_for_a_fault_that_the_old_one_has_too(site, messages, fault):
+@pytest.mark.parametrize(
+    ("fault", "words", "mark"),
+    [
+        ("data-disk-gone", "the update was not the cause", ""),
+        pytest.param("unit-crash-loop", "may have migrated", "rejected", marks=pytest.mark.slow),
+    ],
+)
+def test_a_new_fault_of_both_systems_acquits_only_if_it_is_of_hardware(site, messages, fault, words, mark):
     machine = site.rack.rack.machines["node02"]
     machine.on_system(lambda system: system is None and machine.faults.set(fault))
     (row,) = update(site, 1, reboot=RebootRule.INSTEAD).nodes
-    assert "the update was not the cause" in row.message
-    assert newest_mark(site) == ""
+    assert words in row.message
+    assert newest_mark(site) == mark
 
 
 @pytest.mark.slow

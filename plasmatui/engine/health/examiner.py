@@ -22,6 +22,7 @@ from plasmatui.model.words import Lifecycle
 from plasmatui.remote.apart import why_failed
 from plasmatui.remote.node_command import is_any_running
 from plasmatui.remote.unit_endings import Endings, ask_endings, without_idle_gettys
+from plasmatui.remote.unit_pace import steady_runs
 from plasmatui.remote.units import Units, is_ignored, units_argv, units_of
 from plasmatui.storage.expected import Holdings
 
@@ -89,7 +90,8 @@ class Examiner:
         endings = {}
         if units is not None:
             units = await without_idle_gettys(host, units)
-            endings = await ask_endings(host, units, self._history(node).new_restarts(units))
+            history = self._history(node)
+            endings = await ask_endings(host, units, history.new_restarts(units), history.last)
         return Examination(storage, units, problem, is_settled, endings, await self._has_command_ended(node, host))
 
     async def _has_command_ended(self, node: str, host: Host) -> bool:
@@ -114,6 +116,7 @@ class Examiner:
             without_unnamed(self._known(node), storage.readings),
             old_errors=storage.old_errors,
             holdings=storage.holdings,
+            kept_mounts=storage.kept_mounts,
             boot_id=storage.boot_id,
             inherited_units=self._inherited_units(node, found.units),
         )
@@ -121,7 +124,7 @@ class Examiner:
         if found.units is None:
             of_units = Reading(UNITS, problem=found.units_problem)
         else:
-            known = replace(known, has_systemd=True)
+            known = replace(known, has_systemd=True, steady_units=steady_runs(found.units, known.steady_units))
             ignored = (*self._inventory().policy.ignore_units, *_OF_OPERATIONS)
             explained = self._explained_units(node, found.units, storage)
             of_units = history.judge(
@@ -142,7 +145,7 @@ class Examiner:
         installation = self._machines.installation(node)
         if known.installation == installation:
             return known
-        return replace(known, holdings=Holdings(), installation=installation, has_systemd=False)
+        return replace(known, holdings=Holdings(), installation=installation, has_systemd=False, steady_units={})
 
     def _is_settled(self, node: str, units: Units, boot_id: str) -> bool:
         if not units.booting:

@@ -9,8 +9,9 @@ from typing import Final
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.health import UNIT_FAILED, UNIT_WARNING
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
-from plasmatui.remote.unit_endings import LOOP_RESTARTS, STABLE, Endings, restarts_since
-from plasmatui.remote.units import Unit, Units, is_ignored
+from plasmatui.remote.unit_endings import LOOP_RESTARTS, STABLE, Endings, restarts_between
+from plasmatui.remote.unit_pace import Pace
+from plasmatui.remote.units import Units, is_ignored
 
 UNITS: Final = "units"
 """The name of this source."""
@@ -24,27 +25,26 @@ RECHECK: Final = 60.0
 MAX_FAULTS: Final = 64
 
 _NOT_KNOWN: Final = "restarts often, and the journal does not show whether it crashes"
+_WORSE: Final = "used to run steadily, and now restarts again and again"
 
 
 @dataclass
 class _Restarts:
-    """A unit's counter of restarts, and the series that is going on. Times are monotonic seconds.
+    """The series of a unit's restarts that is going on. Times are monotonic seconds.
 
     Attributes:
-        count: at the last reading.
         series: the restarts of this series, 0 if there is none. A run that ends well ends a series.
         crashes: how many of them are known to have followed a failure.
         first, last: the readings that showed the first and the last of them.
     """
 
-    count: int
     series: int = 0
     crashes: int = 0
     first: float = 0.0
     last: float = 0.0
 
-    def observe(self, unit: Unit, endings: Endings | None, now: float) -> None:
-        """`endings`: of its runs since the last reading. None if it was not restarted."""
+    def observe(self, runs: int, endings: Endings | None, now: float) -> None:
+        """`endings`: of its `runs` since the last reading. None if it was not restarted."""
         if endings is None:
             if now - self.last >= STABLE:
                 self.series = self.crashes = 0
@@ -53,10 +53,9 @@ class _Restarts:
                 self.series = self.crashes = 0
             if not self.series:
                 self.first = now
-            self.series += endings.crashes if endings.is_known else max(0, unit.restarts - self.count)
+            self.series += endings.crashes if endings.is_known else runs
             self.crashes += endings.crashes
             self.last = now
-        self.count = unit.restarts
 
     @property
     def is_frequent(self) -> bool:
@@ -74,14 +73,18 @@ class UnitHistory:
         self.recheck: float | None = None
         self._failed_since: dict[str, float] = {}
         self._restarts: dict[str, _Restarts] = {}
-        self._has_read = False
+        self._pace = Pace()
+
+    @property
+    def last(self) -> Units | None:
+        """The last reading."""
+        return self._pace.last
 
     def new_restarts(self, units: Units) -> dict[str, int]:
         """Return how often systemd has restarted each unit since the last reading."""
-        if not self._has_read:  # a counter may be weeks old
+        if self.last is None:  # a counter may be weeks old
             return {}
-        counts = {name: restarts.count for name, restarts in self._restarts.items()}
-        return restarts_since(counts, units)
+        return restarts_between(self.last, units)
 
     def judge(
         self,
@@ -103,9 +106,10 @@ class UnitHistory:
         alerted = {name for name, finding in standing.items() if finding == UNIT_FAILED}
         self.recheck = None
         self._count_restarts(units, endings, now, alerted)
+        worse = self._worse_units(units, known.steady_units, warned=standing.keys() - alerted)
         down = failing_units(units)
         frequent = {name for name, restarts in self._restarts.items() if restarts.is_frequent}
-        unwell = {name for name in down | frequent if not is_ignored(name, ignored)}
+        unwell = {name for name in down | frequent | worse if not is_ignored(name, ignored)}
         better = {name for name in standing.keys() - unwell if not is_ignored(name, ignored)}
         undecided = {name for name in better if _is_undecided(name, units)}
         self._failed_since = {name: self._failed_since.get(name, now) for name in (down & unwell) | undecided}
@@ -115,34 +119,45 @@ class UnitHistory:
             is_inherited = name in (known.inherited_units or ())
             is_lasting = name in alerted or (not is_inherited and self._has_lasted(name, now))
             finding = UNIT_FAILED if is_lasting else UNIT_WARNING
-            is_certain = name in down or self._restarts[name].crashes >= LOOP_RESTARTS
-            text = _describe(name, units, is_inherited=is_inherited) if is_certain else f"{name} {_NOT_KNOWN}"
+            if name in down or self._restarts[name].crashes >= LOOP_RESTARTS:
+                text = _describe(name, units, is_inherited=is_inherited)
+            else:
+                text = f"{name} {_WORSE if name in worse else _NOT_KNOWN}"
             faults.append(PartFault(finding, Part(name, PartKind.UNIT, label=name.removesuffix(".service")), text))
         unknown = undecided | alerted.intersection(unwell, explained)
         return Reading(UNITS, tuple(faults), frozenset(better - undecided), frozenset(unknown))
+
+    def _worse_units(self, units: Units, steady: Mapping[str, int], *, warned: Collection[str]) -> set[str]:
+        """Return the units that were steady and now restart quickly. Only a steady run ends that warning."""
+        self._pace.observe(units, steady)
+        if self._pace.unproven:
+            self._recheck_within(RECHECK)
+        # A new engine has not seen the restarts that the last one has warned of.
+        still_warned = {name for name in self._pace.unproven if name in warned}
+        return {name for name in still_warned if units.loaded[name].restarts >= LOOP_RESTARTS} | self._pace.worse
 
     def _count_restarts(
         self, units: Units, endings: Mapping[str, Endings], now: float, alerted: Collection[str]
     ) -> None:
         before = self._restarts
         self._restarts = {}
+        runs = self.new_restarts(units)
         for name, unit in units.loaded.items():
             if not unit.restarts or unit.id != name or unit.active in ("inactive", "failed"):
                 continue
             restarts = before.get(name)
-            if restarts is None and not self._has_read:
-                restarts = _Restarts(unit.restarts)  # its counter may be weeks old
+            if restarts is None and self.last is None:
+                restarts = _Restarts()
                 if name in alerted:  # the previous engine has seen a loop
                     restarts.series = restarts.crashes = LOOP_RESTARTS
                     restarts.last = now
                 self._recheck_within(RECHECK)
             elif restarts is None:
-                restarts = _Restarts(0)
-            restarts.observe(unit, endings.get(name), now)
+                restarts = _Restarts()
+            restarts.observe(runs.get(name, 0), endings.get(name), now)
             if restarts.series and now - restarts.first < GRACE:
                 self._recheck_within(RECHECK)
             self._restarts[name] = restarts
-        self._has_read = True
 
     def _has_lasted(self, name: str, now: float) -> bool:
         """Whether a unit's trouble has outlasted the grace. If not, ask for a reading at which it may have."""

@@ -13,7 +13,7 @@ from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.health import STORAGE_MISSING, STORAGE_NOT_MOUNTED
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.nix.mirrors import MD, ZFS, DiskNames
-from plasmatui.storage.expected import Holdings, expected_storage
+from plasmatui.storage.expected import Holdings, expected_storage, kept_mounts
 from plasmatui.storage.fstab import FstabEntry
 from plasmatui.storage.presence import Presence
 from plasmatui.text import clean_line
@@ -38,20 +38,29 @@ class Comparison:
 
     @cached_property
     def expected(self) -> Holdings:
-        """What the node is expected to have from now on."""
+        """What a boot of the node must bring up from now on."""
         earlier = self.known.holdings
         stopped = {name for name in earlier.missing_arrays(self.now) if self._was_stopped_by_hand(name)}
         # A pool that loses its disks stays listed until the next boot. Only a person takes it off the list.
         exported = {name for name in earlier.missing_pools(self.now) if self._was_well_in_this_boot(name)}
-        # Version 0.9.0 has stored its alerts, but not which file systems of fstab it had seen.
-        alerted = _missing_names(self.known, FILE_SYSTEMS).intersection(entry.path for entry in self.now.unmounted())
-        still_expected = Holdings(
-            mounted=(*earlier.mounted, *alerted),
+        still_expected = replace(
+            earlier,
             arrays={name: members for name, members in earlier.arrays.items() if name not in stopped},
             pools=tuple(name for name in earlier.pools if name not in exported),
-            came_up=earlier.came_up if self.boot_id == self.known.boot_id else (),
         )
         return expected_storage(self.now, still_expected, self.data_disks)
+
+    @cached_property
+    def kept(self) -> dict[str, tuple[str, ...]]:
+        """What else must not vanish until the next boot."""
+        earlier = self.known.kept_mounts if self.boot_id == self.known.boot_id else {}
+        return kept_mounts(self.now, earlier, self.devices)
+
+    @cached_property
+    def _needed_mounts(self) -> frozenset[str]:
+        """A boot does not end an alert. Only a mount does, or a change of the configuration."""
+        alerted = _missing_names(self.known, FILE_SYSTEMS).intersection(entry.path for entry in self.now.unmounted())
+        return alerted.union(self.expected.mounted, self.kept)
 
     def completed(self, reading: Reading) -> Reading:
         """Return a source's reading with what is missing."""
@@ -94,7 +103,7 @@ class Comparison:
         now = self.now
         if now.mounted is None or now.fstab is None:
             return self._with(reading, [], None)
-        missing = self.expected.missing_mounts(now)
+        missing = [entry for entry in now.unmounted() if entry.path in self._needed_mounts]
         missing_pools = self.expected.missing_pools(now)
         faults = _mount_faults([entry for entry in missing if entry.pool not in missing_pools], STORAGE_MISSING)
         faults += self._data_disk_faults({entry.path for entry in missing})
@@ -115,7 +124,7 @@ class Comparison:
                 continue
             if self.names is not None and self.names.lacks(disk):
                 yield _file_system_fault(STORAGE_MISSING, path, disk, f"the data disk {disk} of {path} is not there")
-            elif path in self.expected.mounted:
+            elif path in self._needed_mounts:
                 yield _file_system_fault(STORAGE_MISSING, path, disk, f"{path} ({disk}) is not mounted")
 
     def _was_stopped_by_hand(self, array: str) -> bool:

@@ -56,12 +56,13 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
         removed: the names of failed parts that have gone without a good reading, the latest last.
         expected: the supplies, fans and redundancies that the BMC has shown, by their kind.
         old_errors: the error counters of single btrfs disks, as they were first seen.
-        holdings: the storage that is expected of it. boot_id: of the boot in which that was last read.
+        holdings: the storage that its boots must bring up. boot_id: of the boot in which that was last read.
         installation: tells the system that had them from one that was installed later.
         inherited_units: those that had failed before a version that raises alerts for units first read the node, and
             have not recovered since. None until that is known.
         has_systemd: its units have been read.
         disks: by serial number.
+        steady_units: see `steady_runs`. kept_mounts: see `kept_mounts`.
     """
 
     faults: tuple[PartFault, ...] = ()
@@ -74,6 +75,8 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
     inherited_units: tuple[str, ...] | None = None
     has_systemd: bool = False
     disks: dict[str, KnownDisk] = {}
+    steady_units: dict[str, int] = {}
+    kept_mounts: dict[str, tuple[str, ...]] = {}
 
 
 def with_reading(known: NodeParts, reading: Reading, now: float) -> NodeParts:

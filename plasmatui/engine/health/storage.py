@@ -55,7 +55,7 @@ class Circumstances:
 
 @dataclass(frozen=True)
 class Storage:
-    """The result. For `old_errors`, `holdings` and `boot_id`, see `NodeParts`.
+    """The result. For `old_errors`, `holdings`, `kept_mounts` and `boot_id`, see `NodeParts`.
 
     Attributes:
         disks: the usage of the system's own file systems. skipped: how many file systems were not asked for theirs.
@@ -67,6 +67,7 @@ class Storage:
     disks: tuple[DiskUsage, ...]
     old_errors: dict[str, int]
     holdings: Holdings
+    kept_mounts: dict[str, tuple[str, ...]]
     boot_id: str
     skipped: int
     disk_names: frozenset[str]
@@ -96,15 +97,24 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
     else:
         readings.append(replace(of_file_systems, problem=why_failed(" ".join(filesystems.MOUNTS_ARGV), mount_table)))
     data_disks = {posixpath.normpath(path): disk for path, disk in given.data_disks.items()}
-    came_up = known.holdings.came_up if known.boot_id == given.boot_id else ()
     present = presence.parse_presence((mount_table, fstab, md, links, pools), given.units)
-    present = await presence.with_details(host, present, data_disks=data_disks, came_up=came_up)
+    present = await presence.with_details(host, present, data_disks=data_disks)
     if not given.is_settled:  # nothing is missing yet, but what has come up already counts as seen
         expected = expected_storage(present, known.holdings, data_disks)
         optional_units = units_of_optional_storage(expected, present)
-        seen = replace(known.holdings, mounted=expected.mounted)
+        seen = replace(known.holdings, mounted=expected.mounted, came_up=expected.came_up)
         unsettled = tuple(_ending_nothing(reading, known) for reading in readings)
-        return Storage(unsettled, disks, old_errors, seen, known.boot_id, mounts.skipped, names.lasting, optional_units)
+        return Storage(
+            unsettled,
+            disks,
+            old_errors,
+            seen,
+            known.kept_mounts,
+            known.boot_id,
+            mounts.skipped,
+            names.lasting,
+            optional_units,
+        )
 
     devices = filesystems.parse_devices(output_of(ext4))
     comparison = Comparison(known, present, given.boot_id, data_disks, devices, None if links is None else names)
@@ -114,7 +124,9 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
     completed = tuple(map(comparison.completed, readings))
     expected = comparison.expected
     optional_units = units_of_optional_storage(expected, present)
-    return Storage(completed, disks, old_errors, expected, boot_id, mounts.skipped, names.lasting, optional_units)
+    return Storage(
+        completed, disks, old_errors, expected, comparison.kept, boot_id, mounts.skipped, names.lasting, optional_units
+    )
 
 
 def _ending_nothing(reading: Reading, known: NodeParts) -> Reading:

@@ -264,15 +264,15 @@ findings:
   - id: unit-warning
     severity: warning
     machine: unit
-    cause: A systemd unit has failed or crashes, and raises no alert yet.
+    cause: A systemd unit has failed or keeps restarting, and raises no alert yet.
     remedy: >-
       Read its log on the node with `journalctl -u UNIT`, and follow `plasmatui help repair fix-a-failed-unit`. If the
       failure does not matter, list the unit in `policy.ignore_units`.
     recipe: {page: repair, heading: Fix a failed unit}
     seen: >-
       The unit has been failing for less than two minutes. Or it had failed before plasmatui was upgraded to a version
-      that raises alerts for units, and has not recovered since. Or it restarts often, and the journal does not show how
-      its runs end.
+      that raises alerts for units, and has not recovered since. Or it used to run steadily and now restarts again and
+      again. Or it restarts often, and the journal does not show how its runs end.
     example:
       - backup.service has failed (exit-code)
 

@@ -16,7 +16,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
-from plasmatui.operations.members.monitored import faulty_units, storage_of_this_boot
+from plasmatui.operations.members.monitored import faulty_units, monitored_storage
 from plasmatui.operations.members.own import health_hooks, healthy
 from plasmatui.operations.members.subject import Subject, require_subject
 from plasmatui.operations.members.verdict import (
@@ -35,10 +35,11 @@ from plasmatui.operations.runner.running_command import require_command_ended
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.unit_endings import ask_crash_loops, ask_endings, restarts_since, without_idle_gettys
+from plasmatui.remote.unit_endings import ask_crash_loops, ask_endings, restarts_between, without_idle_gettys
+from plasmatui.remote.unit_pace import Pace
 from plasmatui.remote.units import Units, read_units
 from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
-from plasmatui.storage.presence import read_presence
+from plasmatui.storage.presence import ask_absent_devices, read_presence
 from plasmatui.text import clean_line
 
 INTERVAL: Final = 0.5
@@ -137,9 +138,8 @@ async def remember_health(work: NodeWork, ignored: tuple[str, ...] = ()) -> Node
         inventory = work.site.inventory()
         checked = bool(inventory.policy.check or health_hooks(work)) and not await _own_check(work)
         units = samples[-1].units
-        monitored = storage_of_this_boot(work.node, work.site)
-        presence = await read_presence(system(work), units, came_up=monitored.came_up)
-        storage = expected_storage(presence, monitored).present_in(presence)
+        presence = await read_presence(system(work), units)
+        storage = expected_storage(presence, monitored_storage(work.node, work.site)).present_in(presence)
         excused = await ask_crash_loops(system(work), units) | faulty_units(work.node, work.site, units)
         health = baseline(samples, excused | units_of_optional_storage(storage, presence))
         return msgspec.structs.replace(health, checks=("passed",) if checked else (), storage=storage)
@@ -183,51 +183,64 @@ async def run_gate_step(work: NodeWork, step: str, gate: Callable[[], Awaitable[
         raise UnhealthyError(error, faults) from None
 
 
-class _Crashes:
-    """Finds units that crash and are restarted between two samples, so that no sample shows them down.
+class _Restarts:
+    """Finds units that are restarted between two samples, so that no sample shows them down: those that crash, and
+    those that were steady before the change, however their runs end.
 
     Attributes:
-        seen: a unit has crashed since the change, or may have.
+        seen: such a unit has been restarted since the change.
+        is_undecided: a steady unit has had a short run, and its present one has yet to last longer.
     """
 
     def __init__(self, work: NodeWork, before: NodeHealth) -> None:
         self.seen = False
+        self.is_undecided = False
         self._work = work
         self._before = before
-        self._counts: dict[str, int] | None = None
-        self._unclear: set[str] = set()
+        self._steady = {name: seconds for name, seconds in before.steady.items() if not before.excuses(name)}
+        self._pace = Pace()
 
     async def since_last(self, units: Units) -> list[Problem]:
         """Raises `CommandError`."""
-        is_first = self._counts is None
+        last = self._pace.last
         runs = runs_after_restart(units)
         restarts = {
             name: count
-            for name, count in restarts_since(self._counts or {}, units).items()
+            for name, count in restarts_between(last, units).items()
             if not self._before.excuses(name) and runs[name] not in self._before.restarted
         }
-        endings = await ask_endings(system(self._work), units, restarts)
-        self._counts = {name: unit.restarts for name, unit in units.loaded.items()}
-        crashed = [name for name, each in endings.items() if each.crashes]
-        unclear = {name for name, each in endings.items() if not each.is_known}
-        for name in sorted(unclear - self._unclear):
-            self._work.log(f"unit {name} was restarted, and the journal does not show whether it has crashed")
-        self._unclear |= unclear
-        self.seen |= bool(crashed or unclear)
-        if is_first:
+        endings = await ask_endings(system(self._work), units, restarts, last)
+        self._pace.observe(units, self._steady)
+        crashed = {name for name, each in endings.items() if each.crashes}
+        self.seen |= bool(crashed or restarts.keys() & self._steady.keys())
+        self.is_undecided = bool(self._pace.quick)
+        if last is None:
             return []
-        return [Problem("activation-failed", f"unit {name} restarts in a loop", name) for name in crashed]
+        texts = dict.fromkeys(
+            self._pace.worse.intersection(restarts), "ran steadily before, and now restarts in a loop"
+        )
+        texts |= dict.fromkeys(crashed, "restarts in a loop")
+        return [Problem("activation-failed", f"unit {name} {text}", name) for name, text in sorted(texts.items())]
 
 
 async def wait_healthy(
-    work: NodeWork, subject: Subject, before: NodeHealth, settle: int, soak: int = 0, judge: Judge = problems
+    work: NodeWork,
+    subject: Subject,
+    before: NodeHealth,
+    settle: int,
+    soak: int = 0,
+    judge: Judge = problems,
+    *,
+    offers_ignore: bool = True,
 ) -> str:
     """Wait until the node is healthy and has stayed so. Return what was seen, in words.
 
     Args:
         subject: the system and the boot that are judged.
         settle: seconds that it may take to become healthy, from the end of its boot.
-        soak: seconds that it must stay healthy. A node on which a unit has crashed is watched like a canary.
+        soak: seconds that it must stay healthy. A node is watched like a canary if a unit has crashed, or a steady
+            one was restarted.
+        offers_ignore: an error says how to accept a failed unit.
 
     Raises:
         NodeFailedError: "service-unhealthy", "quorum-at-risk", "activation-failed" ... with what is wrong; or as
@@ -235,7 +248,7 @@ async def wait_healthy(
     """
     loop = asyncio.get_running_loop()
     begin = healthy_since = loop.time()
-    deadline, passed, crashes = begin + settle, 0, _Crashes(work, before)
+    deadline, passed, restarts = begin + settle, 0, _Restarts(work, before)
     settled: Units | None = None
     read_at, stays = begin, soak
     subject_due = begin + UNITS_INTERVAL
@@ -248,7 +261,7 @@ async def wait_healthy(
         settled, read_at = None, read_at if known else now
         try:
             sample = await sample_of(work.node, work.site, known)
-            found = [*judge(sample, before), *await crashes.since_last(sample.units)]
+            found = [*judge(sample, before), *await restarts.since_last(sample.units)]
             # A reset or another switch ends the wait at once. It mostly shows as a problem, now or in the last sample,
             # but a node without services may restart unseen between two readings of its units.
             had_problem = not passed and healthy_since != begin
@@ -263,10 +276,10 @@ async def wait_healthy(
         else:
             if passed >= STEADY and not all(map(before.excuses, sample.units.failed)):
                 deadline = 0.0  # it did not stay healthy, and systemd has given up
-            settled = sample.units if _are_settled(sample, before) and not crashes.seen else None
+            settled = sample.units if _are_settled(sample, before) and not restarts.seen else None
         passed = 0 if found else passed + 1
-        stays = max(soak, soak_of(0, settle) if crashes.seen else 0)
-        if passed >= STEADY and loop.time() - healthy_since >= stays and known is None:
+        stays = max(soak, soak_of(0, settle) if restarts.seen else 0)
+        if passed >= STEADY and loop.time() - healthy_since >= stays and known is None and not restarts.is_undecided:
             found = await lost_storage(work, before, sample.units)
             if not found and before.checks and (why := await _own_check(work)):
                 found = [Problem("activation-failed", why, part="check")]
@@ -278,7 +291,7 @@ async def wait_healthy(
             healthy_since = loop.time()
             work.progress(found[0].text)
             if loop.time() >= deadline:
-                raise UnhealthyError(await _failure(work, found), Faults.of(found))
+                raise UnhealthyError(await _failure(work, found, offers_ignore=offers_ignore), Faults.of(found))
         elif stays:
             watched = loop.time() - healthy_since
             work.progress(f"healthy for {watched:.0f} of {stays} s", min(100.0, 100 * watched / stays))
@@ -293,12 +306,17 @@ async def lost_storage(work: NodeWork, before: NodeHealth, units: Units) -> list
     if before.storage == Holdings():
         return []
     try:
-        gone = lost(before.storage, await read_presence(system(work), units, came_up=before.storage.mounted))
+        presence = await read_presence(system(work), units)
+        without_device = await ask_absent_devices(system(work), before.storage.missing_mounts(presence))
     except CommandError as error:
         return [Problem(error.id, error.message)]
+    gone = lost(before.storage, presence)
     silenced = work.site.inventory().ignore_sensors.get(work.node, ())
     missing = {name: clean_line(text, 300) for name, text in gone.items() if name not in silenced}
-    return [Problem(STORAGE_MISSING, text, part=f"storage {name}") for name, text in missing.items()]
+    return [
+        Problem(STORAGE_MISSING, text, part=f"storage {name}", is_hardware=name in without_device)
+        for name, text in missing.items()
+    ]
 
 
 def _are_settled(sample: Sample, before: NodeHealth) -> bool:
@@ -321,14 +339,15 @@ async def _own_check(work: NodeWork) -> str:
     return clean_line(text, 300) if ran.status != 0 else await healthy(work)
 
 
-async def _failure(work: NodeWork, found: list[Problem]) -> NodeFailedError:
+async def _failure(work: NodeWork, found: list[Problem], *, offers_ignore: bool) -> NodeFailedError:
     """Return the error, with the last journal lines of the first service or unit that is wrong."""
     lines = [each.text for each in found]
     summary = f"{work.node}: {'; '.join(lines[:3])}"
     if subject := next((each.subject for each in found if each.subject), ""):
         service = work.site.inventory().services.get(subject)
         unit = service.unit_name if service is not None else subject
-        summary += f". {how_to_ignore(unit)}" if service is None else ""
+        if service is None and offers_ignore:
+            summary += f". {how_to_ignore(unit)}"
         argv = ("journalctl", f"--unit={unit}", "--lines=3", "--output=cat", "--no-pager")
         with contextlib.suppress(CommandError):
             output = (await system(work).run(argv, limit=QUERY_TIMEOUT)).out.decode(errors="replace")

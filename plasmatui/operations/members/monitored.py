@@ -1,4 +1,4 @@
-"""What monitoring already knows of a node. The health gate holds none of it against a change."""
+"""What monitoring already knows of a node. The health gate compares with that, too."""
 
 from __future__ import annotations
 
@@ -17,17 +17,14 @@ PARTS: Final = "parts:"
 
 class _StoredParts(msgspec.Struct):
     holdings: Holdings = Holdings()
-    boot_id: str = ""
 
 
-def storage_of_this_boot(node: str, site: Site) -> Holdings:
-    """Return the storage that monitoring expects of the node, if it has read the node since its last boot."""
+def monitored_storage(node: str, site: Site) -> Holdings:
+    """Return the storage that monitoring expects of the node's boots."""
     try:
-        stored = msgspec.msgpack.decode(site.memory.get(PARTS + node) or b"", type=_StoredParts)
+        return msgspec.msgpack.decode(site.memory.get(PARTS + node) or b"", type=_StoredParts).holdings
     except msgspec.DecodeError:
         return Holdings()
-    system = site.state(node).facts.system
-    return stored.holdings if system is not None and system.boot_id == stored.boot_id else Holdings()
 
 
 def faulty_units(node: str, site: Site, units: Units) -> set[str]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from plasmatui.model.words import Health
+from plasmatui.remote.unit_pace import steady_runs
 from plasmatui.remote.units import Units, is_ignored
 from plasmatui.storage.expected import Holdings
 
@@ -51,6 +52,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
         ignored: patterns of the units whose failure the user accepts.
         restarted: the units that systemd had restarted, as `runs_after_restart` names them.
         storage: the file systems, arrays and pools that it had, and that a boot must bring up.
+        steady: the `steady_runs` of its services.
     """
 
     services: tuple[str, ...] = ()
@@ -65,6 +67,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     ignored: tuple[str, ...] = ()
     restarted: tuple[str, ...] = ()
     storage: Holdings = Holdings()
+    steady: dict[str, int] = {}
 
     def excuses(self, unit: str) -> bool:
         """Whether a failure of this unit does not count."""
@@ -79,25 +82,38 @@ class Problem(NamedTuple):
     """Something that keeps a node from being healthy: the id of a finding, words, and the service or unit.
 
     `part`: what else it is about, such as a mount point. Without either, the node could not be asked.
+    `is_hardware`: the device of that part is gone.
     """
 
     id: str
     text: str
     subject: str = ""
     part: str = ""
+    is_hardware: bool = False
 
 
 class Faults(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What has failed a health gate, in a form that can be compared between two systems."""
+    """What has failed a health gate, in a form that can be compared between two systems.
+
+    `of_hardware`: those of the `parts` whose device is gone.
+    """
 
     subjects: frozenset[str] = frozenset()
     parts: frozenset[str] = frozenset()
+    of_hardware: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, found: Collection[Problem]) -> Faults:
         if not all(each.subject or each.part for each in found):
             return cls()  # a node that could not be asked may have any fault
-        return cls(frozenset(each.subject for each in found) - {""}, frozenset(each.part for each in found) - {""})
+        subjects = frozenset(each.subject for each in found if each.subject)
+        parts = frozenset(each.part for each in found if each.part)
+        return cls(subjects, parts, frozenset(each.part for each in found if each.is_hardware))
+
+    @property
+    def hardware(self) -> Faults:
+        """Those that no system can have caused."""
+        return Faults(parts=self.of_hardware, of_hardware=self.of_hardware)
 
     def are_all_in(self, other: Faults) -> bool:
         """Whether these faults are known, and the other system has each of them too."""
@@ -125,6 +141,7 @@ def baseline(samples: Sequence[Sample], excused: Collection[str] = ()) -> NodeHe
         boot=("unfinished",) if last.units.booting else (),
         works=() if ailments(last) else ("yes",),
         restarted=tuple(runs_after_restart(last.units).values()),
+        steady=steady_runs(last.units, {}),
     )
 
 
@@ -168,6 +185,12 @@ def problems(sample: Sample, before: NodeHealth) -> list[Problem]:
         elif state != "active" and not sample.answers(name):
             found.append(Problem("service-unhealthy", f"{name} does not run: its unit is {state or 'gone'}", name))
     return list(dict.fromkeys(found))
+
+
+def older_problems(sample: Sample, before: NodeHealth) -> list[Problem]:
+    """Return the `problems` of services whose unit had failed before the change. A stopped one has shown nothing."""
+    had_failed = {name for name, unit in sample.services.items() if unit in before.failed} - set(before.services)
+    return [each for each in problems(sample, before) if each.subject in had_failed]
 
 
 def ailments(sample: Sample) -> list[Problem]:

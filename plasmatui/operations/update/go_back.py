@@ -31,12 +31,12 @@ from plasmatui.operations.members.silence import (
     wait_for_life,
 )
 from plasmatui.operations.members.subject import RESET, Subject, lines_before_boot, reset_error
-from plasmatui.operations.members.verdict import Faults, problems, regressions
+from plasmatui.operations.members.verdict import Faults, older_problems, regressions
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import TO_NETWORK, System
 from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS, wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
-from plasmatui.operations.runner.rolling import LeftOutError
+from plasmatui.operations.runner.rolling import LeftOutError, was_drained
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -62,6 +62,10 @@ LOADER_FAILED = "bootloader-failed"
 ONLY = "the new system is unhealthy"
 
 _SAME_FAULT = "The old system has the same fault, so the update was not the cause. The new system is not rejected"
+_MAY_HAVE_MIGRATED = (
+    "The old system did not have this fault before, so the update may have migrated or changed data. "
+    "The new system stays rejected. Do not update other nodes until you know the cause"
+)
 
 _NOT_THE_SYSTEMS_FAULT = (
     "uncertain",
@@ -202,9 +206,13 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
         work.log(await run_gate_step(work, "see-back", lambda: _see_back(work, change, reason)))
     except NodeFailedError as error:
         left_out = await _left_out(work, change, reason, error)
-        if not isinstance(error, UnhealthyError) or not await _acquit(work, change, reason, error.faults):
-            return left_out
-        return LeftOutError(left_out.id, f"{left_out.message.rstrip('.')}. {_SAME_FAULT}", left_out.evidence)
+        faults = error.faults if isinstance(error, UnhealthyError) else Faults()
+        text = left_out.message.rstrip(".")
+        if await _acquit(work, change, reason, faults.hardware):
+            return LeftOutError(left_out.id, f"{text}. {_SAME_FAULT}", left_out.evidence)
+        if faults != faults.hardware and _rejects(change, reason.id) and not reason.untried:
+            return LeftOutError(left_out.id, f"{text}. {_MAY_HAVE_MIGRATED}", left_out.evidence, left_out.remedy)
+        return left_out
     old = f"generation {change.old.number}"
     work.update(after=f"{old} again")
     state = "healthy again" if change.method.purpose is Purpose.CHANGE else "as it was before"
@@ -215,18 +223,24 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
 
 
 async def _older_faults(work: NodeWork, change: Change, reason: Reason) -> Faults:
-    """A new system must also run the services that had stopped before the change, whereas the old one need not."""
-    if not reason.faults.subjects:
+    """Return the faults that the old system had before the change, and still has. Only a new system must fix them."""
+    # A drain stops services, and some of them end with an error.
+    if not reason.faults.subjects or was_drained(work.node, work.site):
         return Faults()
     try:
-        return Faults.of(problems(await sample_of(work.node, work.site), change.before))
+        return Faults.of(older_problems(await sample_of(work.node, work.site), change.before))
     except CommandError:
         return Faults()
 
 
-async def _acquit(work: NodeWork, change: Change, reason: Reason, of_old_system: Faults) -> bool:
-    """Take back the new system's rejection if the old system has all of its faults too. Return whether it has."""
-    if not reason.faults.are_all_in(of_old_system):
+async def _acquit(work: NodeWork, change: Change, reason: Reason, innocent: Faults) -> bool:
+    """Take back the new system's rejection if all of its faults are `innocent`. Return whether they are.
+
+    Args:
+        innocent: faults from before the change, or of hardware. It is not enough that the old system has a fault
+            afterwards, since it may refuse the data that the new one has migrated.
+    """
+    if not reason.faults.are_all_in(innocent):
         return False
     if _rejects(change, reason.id):
         with work.uncancelled(), contextlib.suppress(CommandError):
@@ -427,4 +441,4 @@ async def _see_back(work: NodeWork, change: Change, reason: Reason) -> str:
     # A unit that fails only after a while gets that time on the old system, too.
     has_failed_unit = reason.id == "activation-failed" and bool(reason.faults.subjects)
     soak = soak_of(0, settle) if has_failed_unit else 0
-    return await wait_healthy(work, Subject.of(facts), change.before, settle, soak, regressions)
+    return await wait_healthy(work, Subject.of(facts), change.before, settle, soak, regressions, offers_ignore=False)

@@ -4,7 +4,7 @@ import pytest
 
 from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
 from plasmatui.storage.fstab import parse_fstab
-from plasmatui.storage.mount_origin import Boot, Mount, is_mounted_by_hand, parse_self_unlocking
+from plasmatui.storage.mount_origin import Boot, ByHand, Mount, is_mounted_by_hand, parse_crypttab
 from plasmatui.storage.presence import Presence
 
 CRYPTTAB = """# name device key options
@@ -14,23 +14,28 @@ asks UUID=3 none nofail
 short UUID=4
 later UUID=5 /root/data.key noauto
 """
-BOOT = Boot(services_started=20, finished=90, self_unlocking=parse_self_unlocking(CRYPTTAB), fstab_paths={"/data"})
+BOOT = Boot(services_started=20, finished=90, crypttab=parse_crypttab(CRYPTTAB), fstab_paths={"/data"})
+
+
+def encrypted(name, active, opened=0):
+    return Mount("/data", "/dev/mapper/vg-data", active - 1, active, {f"/dev/mapper/{name}": opened})
 
 
 @pytest.mark.parametrize(
     ("mount", "is_by_hand"),
     [
-        pytest.param(Mount("/data", "/dev/mapper/asks", 5, 5), False, id="in the initrd"),
+        pytest.param(encrypted("asks", 5), False, id="in the initrd"),
         pytest.param(Mount("/data", "/dev/sdb"), False, id="systemd does not say"),
         pytest.param(Mount("/data", "/dev/sdb", 60, 61), False, id="a slow disk"),
-        pytest.param(Mount("/data", "/dev/mapper/key", 60, 61), False, id="key file"),
-        pytest.param(Mount("/data", "/dev/mapper/tpm", 60, 61), False, id="TPM"),
+        pytest.param(encrypted("key", 61), False, id="key file"),
+        pytest.param(encrypted("tpm", 61), False, id="TPM"),
         pytest.param(Mount("/new", "/dev/sdb", 500, 501), False, id="added by an update"),
-        pytest.param(Mount("/data", "/dev/mapper/asks", 60, 61), True, id="passphrase while the boot waits"),
-        pytest.param(Mount("/data", "/dev/mapper/short", 60, 61), True, id="no key in crypttab"),
-        pytest.param(Mount("/data", "/dev/mapper/later", 60, 61), True, id="noauto in crypttab"),
+        pytest.param(encrypted("asks", 61), True, id="passphrase while the boot waits"),
+        pytest.param(encrypted("short", 61), True, id="no key in crypttab"),
+        pytest.param(encrypted("later", 61), True, id="noauto in crypttab"),
         pytest.param(Mount("/data", "/dev/sdb", 60, 60), True, id="mount(8)"),
         pytest.param(Mount("/data", "/dev/sdb", 500, 501), True, id="systemctl start"),
+        pytest.param(encrypted("other", 61), True, id="not known when it was opened"),
     ],
 )
 def test_a_mount_by_hand_is_told_from_one_by_the_boot(mount, is_by_hand):
@@ -40,7 +45,13 @@ def test_a_mount_by_hand_is_told_from_one_by_the_boot(mount, is_by_hand):
 def presence(fstab, *mounted, by_hand=(), arrays=None):
     sources = dict.fromkeys(("/", *mounted), "/dev/sda")
     return Presence(
-        sources, tuple(parse_fstab(fstab)), arrays or {}, frozenset(), frozenset(), False, frozenset(by_hand)
+        sources,
+        tuple(parse_fstab(fstab)),
+        arrays or {},
+        frozenset(),
+        frozenset(),
+        False,
+        dict.fromkeys(by_hand, ByHand()),
     )
 
 
@@ -80,3 +91,21 @@ def test_only_the_units_of_storage_that_is_not_expected_may_fail():
         r"systemd-cryptsetup@my\x2dvault.service",
         "b.mount",
     }
+
+
+@pytest.mark.parametrize(
+    ("source", "device"),
+    [
+        ("/dev/sdb1", "/dev/sdb1"),
+        ("/dev/disk/by-id/ata-WDC_1", "/dev/disk/by-id/ata-WDC_1"),
+        ('UUID="4a-7B"', "/dev/disk/by-uuid/4a-7B"),
+        (r"LABEL=my\040films/é", r"/dev/disk/by-label/my\x20films\x2fé"),
+        ("/dev/mapper/vault", ""),
+        ("/dev/vg/data", ""),
+        ("/dev/md0", ""),
+        ("/dev/disk/by-id/dm-name-vault", ""),
+    ],
+)
+def test_only_the_absence_of_a_disk_or_partition_is_evidence_of_hardware(source, device):
+    (entry,) = parse_fstab(f"{source} /data xfs nofail")
+    assert entry.disk_device == device
