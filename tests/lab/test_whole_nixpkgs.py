@@ -33,6 +33,7 @@ from plasmatui.pxe.render import fingerprints
 from plasmatui.pxe.render.output import Request, render
 from plasmatui.pxe.render.site import make_site
 from tests.lab.jump import installer as stand_in
+from tests.lab.node import programs
 from tests.lab.test_pxe_nix import inventory, put
 from tests.support.pxe_clients import INVENTORY
 
@@ -183,6 +184,18 @@ def test_published_installer_has_all_that_we_rely_on_and_is_like_the_stand_in(ev
     needed |= {"bash-interactive", "diffutils", "nvme-cli", "hdparm", "mdadm", "lvm2"}  # for erase.sh
     needed |= {"smartmontools"}  # for the disks' health in a plan
     assert not needed - set(it.programs)
+    assert programs.PACKAGES.intersection(it.programs) == programs.packages_of("netboot")
+
+
+def test_lab_has_the_programs_of_the_kexec_installer_and_of_a_default_system(evaluate):
+    images = Path(os.environ["PLASMATUI_NIXOS_IMAGES"]).resolve() / "nix"
+    modules = f"[ {images}/kexec-installer/module.nix {images}/noninteractive.nix ]"
+    found = evaluate(f"""builtins.mapAttrs (_: it: map nixpkgs.lib.getName it.config.environment.systemPackages) {{
+        default = host {{ }};
+        kexec = nixpkgs.lib.nixosSystem {{ system = "x86_64-linux"; modules = {modules}; }};
+    }}""")
+    for name, packages in found.items():
+        assert programs.PACKAGES.intersection(packages) == programs.packages_of(name)
 
 
 CARD, OTHER_CARD = "52:54:00:aa:00:02", "52:54:00:aa:00:01"
