@@ -6,7 +6,13 @@ let
   home = config.users.users.${cfg.user}.home;
   command = words: utils.escapeSystemdExecArgs ([ (lib.getExe cfg.package) "-i" cfg.inventory ] ++ words);
   builtin = cfg.bootService.interface != null;
+  # The programs of a login, in its order, for hooks and power commands. NixOS adds /bin and /sbin to each.
+  profiles = [
+    "/run/wrappers" "${home}/.local" "${home}/.nix-profile" "/etc/profiles/per-user/${cfg.user}"
+    "/nix/var/nix/profiles/default" "/run/current-system/sw"
+  ];
   unit = {
+    unitConfig.RequiresMountsFor = [ home ];
     wantedBy = [ "multi-user.target" ];
     wants = [ "network-online.target" ];
     after = [ "network-online.target" ];
@@ -63,7 +69,7 @@ in
       type = types.listOf types.package;
       default = [ ];
       example = lib.literalExpression "[ pkgs.kubectl ]";
-      description = "Programs that the inventory's hooks, workloads and power commands run.";
+      description = "Programs for the inventory's hooks, workloads and power commands, besides those of the system.";
     };
 
     bootService = {
@@ -130,13 +136,14 @@ in
 
     systemd.services.plasmatui = mkIf cfg.enable (unit // {
       description = "plasmatui engine";
-      path = [ config.nix.package pkgs.bash pkgs.git ] ++ cfg.extraPackages;
+      path = [ config.nix.package pkgs.bash pkgs.git ] ++ cfg.extraPackages ++ profiles;
       serviceConfig = service // {
         Type = "notify";
         ExecStart = command [ "engine" "run" ];
         ExecReload = "${pkgs.coreutils}/bin/kill -HUP $MAINPID";
         EnvironmentFile = lib.optional (cfg.environmentFile != null) cfg.environmentFile;
         WatchdogSec = 60;
+        RestartPreventExitStatus = 75; # another engine runs already
         OOMPolicy = "continue"; # an evaluation that is killed for memory is tried again
         # Installations and copies go on while the engine restarts.
         KillMode = "process";
@@ -151,7 +158,7 @@ in
         ExecStart = command ([ "serve" ] ++ (if builtin then [ ] else [ "--log-file" "/var/log/plasmatui-serve/access.log" ])
           ++ cfg.bootService.extraArgs);
         RestartSec = 5;
-        ReadWritePaths = [ "${home}/.local/state" ];
+        ReadWritePaths = [ (config.systemd.services.plasmatui-serve.environment.XDG_STATE_HOME or "${home}/.local/state") ];
         LogsDirectory = "plasmatui-serve";
         AmbientCapabilities = [ "CAP_NET_BIND_SERVICE" ]
           ++ lib.optional (builtin && lib.versionOlder pkgs.dnsmasq.version "2.91") "CAP_NET_ADMIN";

@@ -8,7 +8,7 @@ import os
 import sys
 from collections.abc import Sequence
 
-from plasmatui.base.users import name_the_user
+from plasmatui.base.users import name_the_user, provide_shell
 
 
 def main() -> None:
@@ -23,6 +23,7 @@ def _start() -> None:
     # httpx would load its own command line, with rich: 65 ms and 4 MB.
     sys.modules["httpx._main"] = None  # type: ignore[assignment]
     name_the_user()
+    provide_shell()
     arguments = sys.argv[1:]
     if _runs_engine(arguments):
         gc.disable()  # as below

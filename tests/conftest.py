@@ -18,7 +18,7 @@ import pytest_asyncio
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
-from plasmatui.base import masking
+from plasmatui.base import logouts, masking
 from plasmatui.client import attach, connection
 from plasmatui.paths import EnginePaths
 from tests.support import environment, processes
@@ -125,6 +125,7 @@ def private_directories(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
         monkeypatch.setenv(variable, f"{made.name}/{part}")
     monkeypatch.setenv("PLASMATUI_SSH_CONFIG", "none")
     monkeypatch.setattr(connection, "LOGIN_UID", Path(os.devnull))
+    monkeypatch.setattr(logouts, "CGROUP", Path(os.devnull))
     monkeypatch.setattr(masking, "_known", masking._Known())
     yield Path(made.name)
     if _is_untouched(made.name):

@@ -17,3 +17,9 @@ def user_name() -> str:
 def name_the_user() -> None:
     """Give libraries a name for the user. asyncssh makes no connection without one, whichever user logs in."""
     os.environ["LOGNAME"] = user_name()
+
+
+def provide_shell() -> None:
+    """Give ssh a shell for its proxy commands. systemd and sudo set SHELL to nologin for a system user."""
+    if os.path.basename(os.environ.get("SHELL", "")) in ("nologin", "false"):
+        os.environ["SHELL"] = "/bin/sh"

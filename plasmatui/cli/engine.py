@@ -54,12 +54,12 @@ async def _start(settings: Settings) -> int:
 @click.pass_obj
 def stop(settings: Settings, force: bool) -> int:
     """Stop the engine. It closes every session with a BMC first."""
-    from plasmatui.setup.services import ENGINE, has_unit
+    from plasmatui.setup.services import engine_unit
 
     require_writable(settings)
     code = run_async(stop_engine(settings, force))
-    if settings.remote is None and settings.sim is None and has_unit(settings.inventory_path()):
-        note(f"Any command now starts an engine outside systemd. To avoid that, run: sudo systemctl start {ENGINE}")
+    if settings.remote is None and settings.sim is None and (unit := engine_unit(settings.inventory_path())):
+        note(f"Any command now starts an engine outside systemd. To avoid that, run: sudo systemctl start {unit}")
     return code
 
 

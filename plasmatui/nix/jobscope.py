@@ -11,7 +11,9 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-CGROUP: Final = Path("/proc/self/cgroup")
+from plasmatui.base import logouts
+from plasmatui.base.logouts import CGROUP as CGROUP  # released under this module
+
 SYSTEM_MANAGER: Final = Path("/run/systemd/private")
 
 
@@ -19,15 +21,15 @@ def scope_commands() -> list[tuple[tuple[str, ...], dict[str, str]]]:
     """Return the command prefixes that run a program in a new scope, each with its environment. The first one that
     systemd accepts is the best.
 
-    Empty if the engine is not in a service, if systemd-run is missing, or if no service manager can be reached. The
-    last is the case in a system service of a user other than root who is not logged in and has no lingering enabled.
+    Empty if the engine is not in a service, if systemd-run is missing, or if no lasting service manager can be reached.
+    The last is the case in a system service of a user other than root who has no lingering enabled.
     """
     if not _in_service() or shutil.which("systemd-run") is None:
         return []
     argv = ["systemd-run", "--scope", "--collect", "--quiet", "--no-ask-password", "--description=plasmatui job"]
     environment = dict(os.environ)
     runtime = os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.getuid()}"
-    if Path(runtime, "systemd", "private").exists():
+    if Path(runtime, "systemd", "private").exists() and _user_manager_lasts():
         environment["XDG_RUNTIME_DIR"] = runtime
         argv.append("--user")
     elif os.getuid() != 0 or not SYSTEM_MANAGER.exists():
@@ -38,9 +40,9 @@ def scope_commands() -> list[tuple[tuple[str, ...], dict[str, str]]]:
 
 def _in_service() -> bool:
     """Whether systemd runs this process as a service. The scope of a login does not end with the engine."""
-    try:
-        lines = CGROUP.read_text().splitlines()
-    except OSError:
-        return False
-    groups = [line.split(":", 2) for line in lines]  # cgroups(7): ID:CONTROLLERS:PATH
-    return any(group[1] in ("", "name=systemd") and group[2].endswith(".service") for group in groups)
+    return logouts.own_cgroup().endswith(".service")
+
+
+def _user_manager_lasts() -> bool:
+    """Whether the user's service manager runs as long as the engine does. A logout must not end only the jobs."""
+    return logouts.in_user_manager() or not logouts.logout_stops_user_manager()

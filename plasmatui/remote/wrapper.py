@@ -47,8 +47,9 @@ def write_wrapper(directory: Path, route: Route, path: str, later_port: int | No
     options = [part for key, value in last for part in ("-o", f"{key}={value}")]
     argv = [*ssh, *options]
     _write(known_hosts, keys)
-    # A ProxyCommand that starts ssh must get the real one.
-    _write(directory / "ssh", ["#!/bin/sh", f"PATH={shlex.quote(elsewhere)}", f'exec {shlex.join(argv)} "$@"'], 0o700)
+    # A ProxyCommand runs in sh, as the engine's own does. If it starts ssh, it must get the real one.
+    variables = f"export SHELL=/bin/sh PATH={shlex.quote(elsewhere)}"
+    _write(directory / "ssh", ["#!/bin/sh", variables, f'exec {shlex.join(argv)} "$@"'], 0o700)
     if git := shutil.which("git", path=elsewhere):  # and so must the git that fetches a flake's private inputs
         _write(directory / "git", ["#!/bin/sh", f'PATH={shlex.quote(elsewhere)} exec {shlex.quote(git)} "$@"'], 0o700)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Final
 
@@ -10,7 +11,7 @@ from plasmatui.paths import is_there
 from plasmatui.pxe.iso.location import bmc_cards
 from plasmatui.pxe.render.quoting import nix_string
 from plasmatui.setup.files import Files
-from plasmatui.setup.services import user_name
+from plasmatui.setup.services import FOLDER_VARIABLES, user_name
 
 MARK: Final = Path("/etc/NIXOS")
 
@@ -40,4 +41,11 @@ def module_lines(files: Files, inventory: Inventory) -> str:
         f"networking.firewall.interfaces.{nix_string(card.name)}.allowedTCPPorts = [ {pxe.http_port} ];\n"
         for card in bmc_cards(inventory)
     )
-    return f"imports = [ inputs.plasmatui.nixosModules.default ];\nservices.plasmatui = {{\n{lines}}};\n{for_bmcs}"
+    folders = "".join(
+        f"systemd.services.{unit}.environment.{name} = {nix_string(os.environ[name])};\n"
+        for unit in (("plasmatui", "plasmatui-serve") if pxe.builtin else ("plasmatui",))
+        for name in FOLDER_VARIABLES
+        if os.environ.get(name)
+    )
+    module = f"imports = [ inputs.plasmatui.nixosModules.default ];\nservices.plasmatui = {{\n{lines}}};\n"
+    return module + for_bmcs + folders

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import os
-import pwd
 import re
+import shlex
 import shutil
 import sys
 from collections.abc import Sequence
@@ -12,11 +12,15 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui import __version__
+from plasmatui.base import logouts
 from plasmatui.paths import is_there
 from plasmatui.setup.firewall import Opening
 from plasmatui.setup.host import unit_is
 
 ENGINE, SERVE = "plasmatui-engine.service", "plasmatui-serve.service"
+MODULE_ENGINE: Final = "plasmatui.service"
+"""The name that nix/module.nix gives to the engine's unit."""
+
 UNITS: Final = Path("/etc/systemd/system")
 SYSTEMD: Final = Path("/run/systemd/system")
 """Exists if systemd runs this host (sd_booted(3))."""
@@ -24,9 +28,9 @@ SYSTEMD: Final = Path("/run/systemd/system")
 SELINUX: Final = Path("/sys/fs/selinux/enforce")
 """Exists if SELinux is enabled, also while it is permissive."""
 
-_LOGIND, _LINGERING = Path("/run/systemd/seats"), Path("/var/lib/systemd/linger")
 _NIX_STORE: Final = Path("/nix/store")
-_KEPT_VARIABLES: Final = ("XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "PLASMATUI_IPXE", "PLASMATUI_SYSLINUX")
+FOLDER_VARIABLES: Final = ("XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME")
+_KEPT_VARIABLES: Final = (*FOLDER_VARIABLES, "PLASMATUI_IPXE", "PLASMATUI_SYSLINUX")
 
 _COMMON: Final = """\
 # Written by plasmatui {version}. To remove it: plasmatui setup undo
@@ -170,14 +174,21 @@ class Services:
         return script + (f"loginctl disable-linger {user_name()}\n" if linger else "")
 
 
+def engine_unit(inventory: Path) -> str | None:
+    """Return the name of the unit that runs this inventory's engine: that of a set-up, or of the NixOS module."""
+    if _inventory_of(ENGINE) == inventory:
+        return ENGINE
+    named = _inventory_in_command(MODULE_ENGINE)
+    return MODULE_ENGINE if named and os.path.realpath(named) == os.path.realpath(inventory) else None
+
+
 def has_unit(inventory: Path) -> bool:
-    """Whether a set-up has installed the engine's unit for this inventory."""
-    return _inventory_of(ENGINE) == inventory
+    return engine_unit(inventory) is not None
 
 
 def needs_linger() -> bool:
     """Whether a logout would end the user's service manager, in which the engine runs nix and nixos-anywhere."""
-    return _LOGIND.is_dir() and not (_LINGERING / _name()).exists()
+    return logouts.logout_stops_user_manager()
 
 
 def root_command(script: str) -> tuple[str, ...]:
@@ -187,14 +198,7 @@ def root_command(script: str) -> tuple[str, ...]:
 
 def user_name() -> str:
     """Return the user's name, or the number if systemd or a shell would stumble over the name."""
-    return name if re.fullmatch(r"[A-Za-z_][\w-]*", name := _name()) else str(os.geteuid())
-
-
-def _name() -> str:
-    try:
-        return pwd.getpwuid(os.geteuid()).pw_name
-    except KeyError:
-        return ""
+    return name if re.fullmatch(r"[A-Za-z_][\w-]*", name := logouts.account_name()) else str(os.geteuid())
 
 
 def _quoted(word: str) -> str:
@@ -209,6 +213,16 @@ def _quoted(word: str) -> str:
 def _inventory_of(unit: str) -> Path | None:
     owner = re.search(r"(?m)^X-Inventory=(.+)$", _text(unit))
     return Path(re.sub(r'\\(.)|%(%)|"', r"\1\2", owner[1])) if owner else None  # the reverse of `_quoted`
+
+
+def _inventory_in_command(unit: str) -> str:
+    """Return the argument of `-i` in a unit's command, which NixOS has quoted with `escapeSystemdExecArgs`."""
+    command = re.search(r"(?m)^ExecStart=(.+)$", _text(unit))
+    try:
+        words = shlex.split(command[1]) if command else []
+        return words[words.index("-i") + 1].replace("%%", "%").replace("$$", "$")
+    except (ValueError, IndexError):
+        return ""
 
 
 def _is_gone(inventory: Path | None) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import configparser
 import json
 import subprocess
 import sys
@@ -11,6 +12,7 @@ import pytest
 
 import plasmatui
 from plasmatui.inventory.builtin import IPXE_VARIABLE
+from plasmatui.setup import services
 from tests.support.realnix import private_nix
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix-instantiate")]
@@ -112,3 +114,24 @@ def test_the_built_in_servers_get_their_programs_and_ports(evaluated):
     assert unit["environment"][IPXE_VARIABLE] == "/ipxe"
     assert {67, 69, 4011} <= set(config["networking"]["firewall"]["interfaces"]["eth0"]["allowedUDPPorts"])
     assert evaluated["config"]["networking"]["firewall"]["interfaces"] is None
+
+
+def test_modules_engine_is_defined_like_the_one_that_setup_installs(evaluated, monkeypatch):
+    monkeypatch.setenv("HOME", "/var/lib/plasmatui")
+    monkeypatch.setattr(services, "SELINUX", Path("/absent"))
+    written = configparser.ConfigParser(interpolation=None)
+    written.optionxform = str
+    written.read_string(services.Services(Path("/etc/rack.yaml"), Path("/environment")).texts[services.ENGINE])
+    module = evaluated["config"]["systemd"]["services"][services.MODULE_ENGINE.removesuffix(".service")]
+
+    of_the_site = {"User", "Group", "ExecStart", "Environment", "EnvironmentFile"}
+    only_for_systemctl = {"ExecReload", "TimeoutStopSec"}
+    settings = [
+        {key: str(value) for key, value in each.items() if key not in of_the_site | only_for_systemctl}
+        for each in (module["serviceConfig"], written["Service"])
+    ]
+    assert settings[0] == settings[1]
+    assert module["unitConfig"]["RequiresMountsFor"] == [written["Unit"]["RequiresMountsFor"]]
+    assert module["wantedBy"] == [written["Install"]["WantedBy"]]
+    not_on_nixos = {"/usr/local/bin", "/usr/bin", "/bin"}
+    assert set(services.service_path().split(":")) - {f"{each}/bin" for each in module["path"]} == not_on_nixos

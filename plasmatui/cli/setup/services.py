@@ -55,7 +55,7 @@ def start_services(
         return _start_engine(settings, inventory, files, questions, packages, wanted=wanted, http_proxy=http_proxy)
     capabilities, opening = host.serve_capabilities(inventory), find_opening(inventory)
     if wanted and nixos.is_nixos():
-        keep_download_settings(files, questions, http_proxy, has_units=(services.UNITS / services.ENGINE).exists())
+        _keep_download_settings_for_module(files, questions, http_proxy)
         _refuse_taken_port(pxe, files)
         if read_status(pxe).error == NOT_RUNNING:
             _explain_module(inventory, files)
@@ -98,8 +98,8 @@ def _start_engine(
 ) -> bool:
     """Do the same as `start_services` for a site without boot servers."""
     if wanted and nixos.is_nixos():
-        keep_download_settings(files, questions, http_proxy, has_units=(services.UNITS / services.ENGINE).exists())
-        if host.unit_is("is-active", services.ENGINE):
+        _keep_download_settings_for_module(files, questions, http_proxy)
+        if host.unit_is("is-active", services.engine_unit(files.inventory) or services.ENGINE):
             return True
         _explain_module(inventory, files)
         return False
@@ -117,6 +117,13 @@ def _start_engine(
         run_as_root(packages)
     note("No unit starts the engine. To monitor the servers while you are away, keep `plasmatui engine run` running.")
     return True
+
+
+def _keep_download_settings_for_module(files: Files, questions: Questions, http_proxy: bool | None) -> None:
+    unit = services.engine_unit(files.inventory)
+    if keep_download_settings(files, questions, http_proxy, has_units=unit is not None) and unit is not None:
+        note(clean(f"The engine needs {files.environment} as services.plasmatui.environmentFile."))
+        note(f"If it has that already, run: sudo systemctl restart {unit}")
 
 
 def _refuse_foreign_units(units: services.Services) -> None:

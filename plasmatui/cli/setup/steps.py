@@ -43,7 +43,7 @@ from plasmatui.setup.files import Files, check, setting_lines
 from plasmatui.setup.host import free_port
 from plasmatui.setup.missing import find_missing, usable_images
 from plasmatui.setup.moving import moved_paths, settings_in, take_over_host_keys
-from plasmatui.setup.services import ServiceError, has_unit
+from plasmatui.setup.services import ENGINE, ServiceError, engine_unit
 
 _ACCEPT_NEW: Final = "accept-new"
 
@@ -243,7 +243,10 @@ def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> b
 def _needs_no_boot_servers(inventory: Inventory, files: Files, answers: Answers) -> bool:
     if answers.machines is not None:
         return names_servers(answers.machines)
-    is_set_up_without = has_unit(files.inventory) and not files.record.servers
+    unit = engine_unit(files.inventory)
+    # The NixOS module may have been enabled before any set-up.
+    was_set_up = unit == ENGINE or (unit is not None and bool(files.record.created or files.record.added))
+    is_set_up_without = was_set_up and not files.record.servers
     only_servers = bool(inventory.nodes) and all(map(inventory.is_ssh_only, inventory.nodes))
     return answers.interface is None and not files.has_setting("pxe") and (only_servers or is_set_up_without)
 

@@ -21,7 +21,7 @@ from plasmatui.pxe.builtin.leases import read_leases
 from plasmatui.pxe.builtin.status import Mode, last_status
 from plasmatui.setup.files import Files
 from plasmatui.setup.nix import profile
-from plasmatui.setup.services import Services
+from plasmatui.setup.services import MODULE_ENGINE, Services, engine_unit
 
 
 def undo_setup(settings: Settings, questions: Questions) -> int:
@@ -64,6 +64,8 @@ def undo_setup(settings: Settings, questions: Questions) -> int:
                 _delete(each)
         kept = files.take_back()
     result(clean(f"undone{f'; the files are now in {kept}' if kept else ''}"))
+    if engine_unit(files.inventory) == MODULE_ENGINE:
+        note("Remove services.plasmatui from this host's NixOS configuration, or its engine starts at the next boot.")
     if profile().is_symlink():
         note(clean(f"nix stays installed, with the programs in {profile()}"))
     note(clean(f"the engine's history stays in {engine_paths(files.inventory).state}"))

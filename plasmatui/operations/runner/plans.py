@@ -23,6 +23,7 @@ from plasmatui.operations.runner.claims import Access, Claim
 from plasmatui.operations.runner.contract import Contract, entry_is_outdated
 from plasmatui.operations.runner.down import is_seen_down
 from plasmatui.operations.runner.locking import building_from, locked, with_flake
+from plasmatui.operations.runner.logout import logout_warning
 from plasmatui.operations.runner.outlook import Outlook, with_larger_batch
 from plasmatui.operations.runner.ports import Absence, Judgement
 from plasmatui.operations.runner.records import unwritable
@@ -97,6 +98,7 @@ async def _plan(
     notes += boot_notes
     notes += (unlocked,) if unlocked else ()
     notes += await _agent_note(plans, site) if disturbed else ()
+    notes += await logout_warning() if disturbed else ()
     contract.order = order = with_flake(order, flake)
     level = level_of(order)
     whole_plan = await judged(Plan(order, plans, pace, command_line(order, nodes), level, notes=notes), site)

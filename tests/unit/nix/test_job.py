@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from plasmatui.base import logouts
 from plasmatui.model.command import CommandError
 from plasmatui.nix import job as jobs
 from plasmatui.nix import jobscope
@@ -294,7 +295,9 @@ def systemd(private_directories: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
     jobs._SHARED.close()
-    monkeypatch.setattr(jobscope, "CGROUP", private_directories / "cgroup")
+    monkeypatch.setattr(logouts, "CGROUP", private_directories / "cgroup")
+    monkeypatch.setattr(logouts, "LOGIND", private_directories)
+    monkeypatch.setattr(logouts, "LINGERING", private_directories / "linger")
     monkeypatch.setattr(jobscope, "SYSTEM_MANAGER", private_directories / "private")
     manager = private_directories / "run" / "systemd" / "private"
     manager.parent.mkdir()
@@ -351,3 +354,14 @@ def test_which_manager_is_asked(
     argv = next((argv for argv, _ in jobscope.scope_commands()), ())
     assert (expected in argv) if expected else argv == ()
     assert ("--user" in argv) == (expected == "--user")
+
+
+@pytest.mark.parametrize("lingers", [False, True])
+def test_system_service_keeps_its_jobs_out_of_a_manager_that_ends_at_a_logout(
+    systemd, private_directories, monkeypatch, lingers
+):
+    monkeypatch.setattr(logouts, "account_name", lambda: "anna")
+    (private_directories / "cgroup").write_text(SYSTEM_SERVICE)
+    (private_directories / "linger").mkdir()
+    (private_directories / "linger" / ("anna" if lingers else "ben")).touch()
+    assert any("--user" in argv for argv, _ in jobscope.scope_commands()) is lingers

@@ -217,7 +217,7 @@ async def test_each_of_two_jump_hosts_is_logged_in_to_once(lab):
         assert await lab.refusal() == ""
         await lab.hosts.system("n1").drop()
     await lab.hosts.system("n1").wrapper(lab.directory / "front", os.environ["PATH"])
-    assert (await lab.shell("front/ssh 127.0.0.1 true"))[0]
+    assert (await lab.shell("SHELL=/bin/false front/ssh 127.0.0.1 true"))[0]
     assert lab.server.connections == 2 + 4
 
 

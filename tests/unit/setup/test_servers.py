@@ -1,6 +1,7 @@
 """`setup` with servers that have only SSH. Its `ssh` runs each command here, beside stand-ins of the server's tools."""
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -154,3 +155,16 @@ def test_only_logins_are_taken_for_servers(text, expected):
 def test_login_beside_other_words_gets_an_error_that_shows_the_right_form(text):
     with pytest.raises(ValueError, match="ssh://root@HOST:2222"):
         read_destinations(text)
+
+
+def test_setup_on_nixos_ends_when_the_modules_unit_runs_for_this_inventory(host, server):
+    (host.root / "NIXOS").touch()
+    host.program("systemctl", 'test "$3" = plasmatui.service')
+    unit = host.units / services.MODULE_ENGINE
+    command = '[Service]\nExecStart="/nix/store/a/bin/plasmatui" "-i" "{}" "engine" "run"\n'
+    unit.write_text(command.format("/etc/plasmatui/another.yaml"))
+    assert host.setup(*SERVER, "--names", "web1") == 3
+    assert f'environment.XDG_STATE_HOME = "{os.environ["XDG_STATE_HOME"]}";' in host.output
+    (host.root / "100% link").symlink_to(host.inventory)
+    unit.write_text(command.format(host.root / "100%% link"))
+    assert host.setup("--yes") == 0, host.output

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from plasmatui.base import logouts
 from plasmatui.cli.failure import Failure
 from plasmatui.cli.setup import services as step
 from plasmatui.model import wire
@@ -92,7 +93,7 @@ def test_only_an_engine_without_operations_is_stopped(monkeypatch, engine, stops
 
 @pytest.mark.parametrize(("name", "written"), [("anna", "anna"), ("anna@corp", "4242"), ("", "4242")])
 def test_a_user_whose_name_a_shell_would_misread_is_named_by_number(monkeypatch, name, written):
-    monkeypatch.setattr(services, "_name", lambda: name)
+    monkeypatch.setattr(logouts, "account_name", lambda: name)
     monkeypatch.setattr(os, "geteuid", lambda: 4242)
     assert (services.user_name(), services.root_command("true")[0]) == (written, "sudo")
     monkeypatch.setattr(os, "geteuid", lambda: 0)
@@ -103,9 +104,9 @@ def test_a_user_whose_name_a_shell_would_misread_is_named_by_number(monkeypatch,
     ("logind", "lingers", "needed"), [(True, False, True), (True, True, False), (False, False, False)]
 )
 def test_lingering_is_asked_for_only_where_a_logout_would_end_jobs(tmp_path, monkeypatch, logind, lingers, needed):
-    monkeypatch.setattr(services, "_name", lambda: "anna")
-    monkeypatch.setattr(services, "_LOGIND", tmp_path if logind else tmp_path / "none")
-    monkeypatch.setattr(services, "_LINGERING", tmp_path)
+    monkeypatch.setattr(logouts, "account_name", lambda: "anna")
+    monkeypatch.setattr(logouts, "LOGIND", tmp_path if logind else tmp_path / "none")
+    monkeypatch.setattr(logouts, "LINGERING", tmp_path)
     (tmp_path / ("anna" if lingers else "ben")).touch()
     assert services.needs_linger() is needed
 

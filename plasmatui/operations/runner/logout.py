@@ -1,0 +1,24 @@
+"""Warns in a plan if the operation would not outlive the user's login."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from plasmatui.base.logouts import EndsWith, ends_at_logout
+
+_WARNINGS: Final = {
+    EndsWith.USER_MANAGER: (
+        "systemd ends the engine and this operation after the last logout of the engine's user. Stay logged in, or "
+        "run `loginctl enable-linger` as that user first."
+    ),
+    EndsWith.SESSION: (
+        "systemd ends the engine and this operation with the login in which the engine was started, because "
+        "KillUserProcesses is set. Stay logged in, or see `plasmatui help engine run-it-under-systemd` first."
+    ),
+}
+
+
+async def logout_warning() -> tuple[str, ...]:
+    cause = await asyncio.to_thread(ends_at_logout)
+    return (_WARNINGS[cause],) if cause is not None else ()
