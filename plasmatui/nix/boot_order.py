@@ -15,6 +15,10 @@ from typing import Final
 LABEL: Final = "NixOS (plasmatui)"
 LIST_ARGV: Final = ("efibootmgr", "--verbose")
 
+_IN_NEW_SYSTEM: Final = """mount --bind /mnt/nix/store /nix/store || exit
+for program in /nix/store/*-"$0"-*/bin/"$0"; do [ ! -x "$program" ] || exec "$program" "$@"; done
+echo "neither the installer nor the new system has $0" >&2; exit 127"""
+
 _ESP: Final = "c12a7328-f81f-11d2-ba4b-00a0c93ec93b"
 _ENTRY: Final = re.compile(r"^Boot([0-9A-F]{4})[* ] (.*)$", re.MULTILINE)
 _ORDER: Final = re.compile(r"^BootOrder: ([0-9A-F,]*)", re.MULTILINE)
@@ -56,6 +60,11 @@ class BootEntries:
     def of(self, partition: SystemPartition) -> list[str]:
         """Return the numbers of the entries that boot from a partition."""
         return [number for number, text in self.entries.items() if partition.uuid in text.lower()]
+
+
+def from_new_system(argv: Sequence[str]) -> tuple[str, ...]:
+    """Return a command with its program taken from the system below /mnt. Only that process sees the other store."""
+    return ("unshare", "--mount", "sh", "-c", _IN_NEW_SYSTEM, *argv)
 
 
 def partitions_argv(disk: str) -> tuple[str, ...]:

@@ -56,6 +56,9 @@ in {
     else if !(grub.enable or false) then ""
     else if !(grub.efiSupport or false) then "grub-bios"
     else if disks != [ ] && b.all (disk: disk == "nodev") disks then "grub-efi" else "grub");
+  has_efibootmgr = known false (grub.enable or false && grub.efiSupport or false
+    || b.any (name: boot.loader.${name}.enable or false) [ "limine" "refind" ]
+    || b.any (each: each.pname or "" == "efibootmgr") (config.environment.systemPackages or [ ]));
   kernel = known "" (boot.kernelPackages.kernel.version or "");
   networks = known null (NETWORKS config);
   access = known null (ACCESS config);
@@ -81,6 +84,7 @@ class Configuration(msgspec.Struct, frozen=True):
         options: the values of `keyplaces.OPTIONS` and `hidden_networks.OPTIONS`.
         networks: None if it may set up any network card.
         access: its network and its sshd; None when not known.
+        has_efibootmgr: it installs that program, or has a boot loader whose installation needs it.
         pool_folders: where it looks for each ZFS pool that its boot needs.
         to_build, toplevel: the derivations of the system and of disko's script, and the system's path, if asked for.
     """
@@ -100,6 +104,7 @@ class Configuration(msgspec.Struct, frozen=True):
     kernel: str = ""
     access: reachability.Access | None = None
     pool_folders: dict[str, str] = {}
+    has_efibootmgr: bool = False
 
     def lets_in(self, user: str) -> str | None:
         """Return the keys that may log in as a user, in the form of authorized_keys; None if they come from another

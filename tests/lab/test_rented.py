@@ -15,11 +15,12 @@ from pathlib import Path
 import pytest
 
 from plasmatui.inventory.loader import load
+from plasmatui.nix.boot_order import LABEL, parse_entries
 from tests.lab.jump import installing
 from tests.lab.node.debian import HERE as NODE
 from tests.lab.node.lab import PLASMATUI, Lab, Setup, missing
 from tests.lab.node.machine import DISK
-from tests.lab.rented.inside import GATEWAY, IPV4, IPV6, WITH_LEASE, WITHOUT_IPV4
+from tests.lab.rented.inside import GATEWAY, IPV4, IPV6, WITH_LEASE, WITH_OLD_SYSTEM, WITHOUT_IPV4
 
 pytestmark = [
     pytest.mark.lab,
@@ -107,6 +108,45 @@ def test_running_debian_is_installed_over_and_keeps_its_addresses(tmp_path, monk
 
 
 INSTALL = ("install", "--kexec", "web1", "--confirm", "web1")
+
+
+def test_new_system_boots_before_an_old_one_and_after_pxe_although_the_installer_lacks_efibootmgr(
+    tmp_path, monkeypatch
+):
+    assert (missing(qemu=True), bool(shutil.which("kexec"))) == ("", True)
+    monkeypatch.setenv(WITH_OLD_SYSTEM, "1")
+    lab = RentedLab(tmp_path / "lab")
+    try:
+        lab.start(Setup(qemu=True))
+        (lab.directory / "reset").touch()  # the firmware makes its entries only when it looks for something to boot
+        lab.wait_for(lambda: "BdsDxe: starting" in lab.console.read_text(errors="replace"), "the old boot loader")
+        for name in ("rescue", "reset"):
+            (lab.directory / name).touch()
+        lab.wait_for(lab.runs_old_system, "the rescue system")
+        entries = lab.ssh_as_owner(
+            IPV4, "efibootmgr --create-only --label old --disk /dev/vdc --loader /EFI/BOOT/BOOTX64.EFI"
+        )
+        pxe, old = (re.search(rf"Boot(\w{{4}})\* {label}", entries.stdout)[1] for label in ("UEFI PXEv4", "old"))
+        assert lab.ssh_as_owner(IPV4, f"efibootmgr --bootorder {pxe},{old}").returncode == 0
+
+        options = ("--names", "web1", "--no-services", "--no-nix", "-y")
+        assert lab.plasmatui("setup", "--machines", f"root@{IPV4}", *options) == 0
+        text = re.sub(r"disks: .*", "disks: [/dev/disk/by-id/virtio-LAB1]", lab.inventory.read_text())
+        lab.inventory.write_text(text)
+        assert lab.plasmatui("setup", "flake", "-y") == 0
+        lab.point_flake_at_checkouts()
+        lab.wait_for(lambda: lab.plasmatui("engine", "start") == 0, "the engine")
+        assert lab.plasmatui(*INSTALL) == 0
+
+        assert "the installer has no smartctl" in lab.run(*PLASMATUI, "ops", "show", "1", "--json").stdout
+        found = lab.run(*PLASMATUI, "ssh", "web1", "PATH=/usr/bin:/usr/sbin efibootmgr").stdout
+        now = parse_entries(found)
+        assert now.order[:3] == (pxe, now.current, old), found
+        assert now.entries[now.current].startswith(LABEL)
+    finally:
+        lab.stop()
+        print(lab.logs())  # noqa: T201 - shown if the test failed
+
 
 # Each is added to the generated network. The gateway then does not exist, the lease is for another address, or the
 # default route leads into a VLAN that the switch does not have.

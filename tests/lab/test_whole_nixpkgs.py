@@ -222,6 +222,8 @@ def test_generated_system_comes_up_on_its_card_and_its_serial_port(evaluate, tmp
     for parameters in (it.parameters, it.image):
         assert [word for word in parameters if word.startswith("console=")] == ["console=tty0", "console=ttyS1,57600n8"]
     assert "serial --unit=1 --speed=57600" in it.grub["extraConfig"]
+    grub = Path(os.environ["PLASMATUI_NIXPKGS"], "nixos/modules/system/boot/loader/grub/grub.nix").read_text()
+    assert (configuration.has_efibootmgr, "optional cfg.efiSupport efibootmgr" in grub) == (True, True)
     assert it.grub["efiInstallAsRemovable"]  # the path that our boot entry names
     assert fingerprints.SCRIPT in it.prints
     old = Disk("sdb", "/dev/sdb", parts=((it.root.removeprefix("/dev/disk/by-partlabel/"), "ext4"),))
@@ -245,6 +247,12 @@ def test_cards_of_the_usual_configurations(evaluate):
     found = msgspec.convert(evaluate(f"let b = builtins; in [ {hosts} ]"), list[Networks | None])
     cards = [each and [each.may_set_up(CARD, [name]) for name in ("eno1", "eno2")] for each in found]
     assert dict(zip(cases, cards, strict=True)) == cases
+
+
+def test_systemd_boot_has_efibootmgr_only_as_a_package(evaluate):
+    query = configuration_argv("nix", Location("", ()), ())[-1]
+    modules = "[ { } ({ pkgs, ... }: { environment.systemPackages = [ pkgs.efibootmgr ]; }) ]"
+    assert evaluate(f"map (module: (({query}) (host module).config).has_efibootmgr) {modules}") == [False, True]
 
 
 def test_generated_system_forwards_its_journal(evaluate, tmp_path):

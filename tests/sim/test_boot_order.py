@@ -111,6 +111,20 @@ def test_an_empty_answer_of_efibootmgr_is_asked_for_again(rack, monkeypatch):
     assert (row.state, row.message, firmware.order) == (OperationState.DONE, "", "0004,0002")
 
 
+def test_installer_without_efibootmgr_takes_it_from_the_new_system(rack, monkeypatch):
+    firmware = with_firmware(monkeypatch, "")
+    monkeypatch.delitem(table._TABLE, "efibootmgr")
+    monkeypatch.setitem(table._TABLE, "unshare", firmware)
+    (row,) = Operator(rack).run(ProvisionOrder(), NODE).nodes
+    assert (row.state, row.message, firmware.order) == (OperationState.DONE, "", "0004,0002")
+
+
+def test_installer_that_could_not_finish_wipes_nothing(rack, monkeypatch):
+    monkeypatch.delitem(table._TABLE, "nixos-install")
+    (row,) = Operator(rack).run(ProvisionOrder(), NODE).nodes
+    assert ("lacks nixos-install" in row.message, rack.rack.rack.nodes[NODE].machine.disks[0].wipes) == (True, 0)
+
+
 def test_the_result_names_an_order_that_was_not_kept_also_after_a_restart(rack, monkeypatch):
     with_firmware(monkeypatch, "ignores")
     operator = Operator(rack)

@@ -19,8 +19,10 @@ from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.labels import other_disks
 from plasmatui.nix.hardware import Hardware
+from plasmatui.nix.installer_programs import EFIBOOTMGR
 from plasmatui.operations.install.disks import read_disks
 from plasmatui.operations.install.hardware import look_at
+from plasmatui.operations.install.programs import missing_programs
 from plasmatui.operations.power.bootdev import in_mode
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ssh import installer
@@ -96,13 +98,21 @@ async def _order_firmware(work: NodeWork, disks: Sequence[str], configuration: C
     partitions = [each for disk, text in listed.items() for each in boot_order.parse_partitions(disk, text)]
     if not partitions:
         return ()
-    before = boot_order.parse_entries(await read(boot_order.LIST_ARGV))
+    missing = await missing_programs(host)
+
+    def located(argv: Sequence[str]) -> Sequence[str]:
+        return boot_order.from_new_system(argv) if EFIBOOTMGR in missing else argv
+
+    async def entries() -> boot_order.BootEntries:
+        return boot_order.parse_entries(await read(located(boot_order.LIST_ARGV)))
+
+    before = await entries()
     for argv in boot_order.entry_commands(before, partitions, inventory.profile_of(work.node).arch):
-        await host.run(argv, limit=TIMEOUT, check=True)
-    now = boot_order.parse_entries(await read(boot_order.LIST_ARGV))
+        await host.run(located(argv), limit=TIMEOUT, check=True)
+    now = await entries()
     if (order := boot_order.wanted_order(now, partitions)) != now.order:
-        await host.run(boot_order.order_argv(order), limit=TIMEOUT, check=True)
-        now = boot_order.parse_entries(await read(boot_order.LIST_ARGV))
+        await host.run(located(boot_order.order_argv(order)), limit=TIMEOUT, check=True)
+        now = await entries()
     if now.order != order or not all(map(now.of, partitions)):
         return ("Its firmware did not keep the new boot order. Put the new disk first in the firmware's setup.",)
     if order != before.order:

@@ -38,6 +38,7 @@ from plasmatui.operations.install.hardware import Seen, before_build, check_hard
 from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, look_at_running, start_installer
 from plasmatui.operations.install.needs import Running, check_login, read_secrets, script_text, with_needs
 from plasmatui.operations.install.nix_calls import Nix, PlanProgress
+from plasmatui.operations.install.programs import check_programs, kexec_warnings, missing_programs
 from plasmatui.operations.install.reachable import check_card
 from plasmatui.operations.install.same_address import check_reachable, plan_notes
 from plasmatui.operations.install.same_disks import LayoutDisks, read_layout_disks, why_disks_differ
@@ -60,8 +61,8 @@ LOOK_LIMIT = 60.0
 SECRETS_LIMIT = 300.0
 """Seconds for reading the secrets. A command that decrypts them may wait for a person to touch a key."""
 
-_Machine = tuple[Seen, tuple[nix_disks.Disk, ...]]
-"""What an installer shows of its machine: the hardware, and all disks."""
+_Machine = tuple[Seen, tuple[nix_disks.Disk, ...], frozenset[str]]
+"""What an installer shows: the hardware, all disks, and the programs that it lacks."""
 
 
 def steps(order: InstallOrder, node: str, site: Site) -> tuple[Step, ...]:
@@ -133,12 +134,13 @@ async def look(order: InstallOrder, plans: tuple[NodePlan, ...], site: Site) -> 
     looked = await asyncio.gather(*(_look(plan, site, seen) for plan in plans))
 
     def hardware(plan: NodePlan, configuration: Configuration) -> tuple[str, ...]:
-        found, there = seen[plan.node]
+        found, there, missing = seen[plan.node]
         check_other_disks(plan.node, configuration.layout, there)
         check_card(site.inventory().nodes[plan.node], configuration, found.hardware)
         return (
             *doubts(plan.node, configuration, found, _kernel_names(plan.disks), there),
             *bios_warning(configuration, found.hardware, there),
+            *check_programs(plan.node, missing, configuration, uefi=found.hardware.uefi),
         )
 
     # The run writes the hardware first, without which a system may not evaluate.
@@ -158,7 +160,8 @@ async def _look_at_running_systems(plans: tuple[NodePlan, ...], site: Site) -> t
         firmware = Hardware(uefi=recorded == "uefi" if recorded else None)
         reasons = obstacles(configuration, firmware, (), running.disks)
         unbootable = [f"it would not boot the new system: {why}" for why in reasons]
-        return (*plan_notes(plan.node, configuration, running.connection), *unbootable)
+        lacking = kexec_warnings(configuration, uefi=firmware.uefi, image=site.inventory().install.kexec)
+        return (*plan_notes(plan.node, configuration, running.connection), *unbootable, *lacking)
 
     looked = await asyncio.gather(*(look_at_running(plan, site, running_systems) for plan in plans))
     return await with_needs(looked, site, boots=False, doubts=notes, running=Running.SYSTEM)
@@ -176,9 +179,10 @@ async def _look(plan: NodePlan, site: Site, hardware: dict[str, _Machine]) -> No
         disks, better = await installer_disks(plan.node, site)
         host = installer_host(site, plan.node, "plan")
         seen, there = await look_at(plan.node, host, site.inventory()), await read_disks(plan.node, host)
+        missing = await missing_programs(host)
     except (CommandError, NodeFailedError) as error:
         return NodePlan(plan.node, skipped=error.message, cause=error.id)
-    hardware[plan.node] = seen, there
+    hardware[plan.node] = seen, there, missing
     hint = note(seen, _kernel_names(disks), site.inventory().nodes[plan.node].macs)
     return NodePlan(plan.node, plan.steps, "", (*plan.notes, *better, hint), disks)
 
@@ -323,6 +327,10 @@ async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[nix_disks.Disk, 
         changed = await add_hardware(work, written=written or bool(generated))
         configuration = await read_configuration(Nix.of(work)) if changed else prepared.configuration
         await check_hardware(work, configuration, _kernel_names(disks), seen, disks)
+        if not work.history.was_begun("disko"):
+            missing = await missing_programs(installer(work))
+            for warning in check_programs(work.node, missing, configuration, uefi=seen.hardware.uefi):
+                work.log(f"Warning: {warning}.")
         is_checked = work.is_planned("check-running") or work.history.was_begun("disko")
         if inventory.is_ssh_only(work.node) and not is_checked:
             await check_reachable(work, installer(work), configuration, has_trial=False)

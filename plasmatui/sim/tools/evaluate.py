@@ -148,6 +148,7 @@ def _node_value(installable: Installable, node: str) -> object:
             "reads": [f"{SECRETS}/{name}" for name in _secrets(node)] if configuration.services else [],
             "modules": [*USUAL_DRIVERS, *build.drivers],
             "loader": "grub",
+            "has_efibootmgr": True,
             "kernel": build.kernel,
             "networks": {"matches": [{"macs": configuration.cards}]} if configuration.cards else None,
             "access": configuration.access,

@@ -18,7 +18,7 @@ let
     name = "disko";
     system = "x86_64-linux";
     builder = "/bin/sh";
-    text = builtins.appendContext (builtins.unsafeDiscardStringContext "#!/bin/bash\n${disko}") onlySources;
+    text = builtins.appendContext (builtins.unsafeDiscardStringContext "#!/bin/bash\nPATH=/usr/bin:/usr/sbin\n${disko}") onlySources;
     passAsFile = [ "text" ];
     args = [ "-c" "/usr/bin/install $textPath $out" ];
   };

@@ -10,11 +10,13 @@ import json
 import re
 import shutil
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 from tests.lab.node.debian import HERE as NODE
 from tests.lab.node.disk import run
 from tests.lab.node.machine import DEBIAN
+from tests.lab.node.programs import packages_of, programs_of
 
 RESCUE_INITRD, KEXEC_IMAGE = Path("/lab/rescue-initrd"), Path("/lab/kexec.tar")
 RESCUE_KEY = Path("/lab/rescue-key")
@@ -58,7 +60,7 @@ def build_rescue(network_unit: str, user_key: Path) -> None:
 def build_installer(nixos_images: Path) -> None:
     sources, image = nixos_images / "nix/kexec-installer", Path("/lab/image/kexec")
     image.mkdir(parents=True)
-    tree = _tree("nixos-installer", "[Match]\nName=none", _INSTALLER)
+    tree = _tree("nixos-installer", "[Match]\nName=none", _INSTALLER, programs_of(packages_of("kexec")))
     shutil.copy(sources / "restore_routes.py", tree / "nix")
     python = Path("/usr/bin/python3").resolve()
     large = shutil.ignore_patterns("test", "config-*", "idlelib", "lib2to3", "pydoc_data", "dist-packages", "ensurepip")
@@ -83,9 +85,10 @@ def build_installer(nixos_images: Path) -> None:
     run("tar", "-C", image.parent, "-cf", KEXEC_IMAGE, "kexec")
 
 
-def _tree(name: str, network_unit: str, first_commands: str) -> Path:
-    """Return the files that are added to the lab's initrd. `name` becomes the host name."""
-    settings = f"{{ installer = true; networkUnit = {json.dumps(network_unit)}; }}"
+def _tree(name: str, network_unit: str, first_commands: str, programs: Sequence[str] = ()) -> Path:
+    """Return the files that are added to the lab's initrd. `name` becomes the host name. A login finds only
+    the `programs`, or else all of Debian's."""
+    settings = f'{{ installer = true; networkUnit = {json.dumps(network_unit)}; inPath = "{" ".join(programs)}"; }}'
     expression = f'(builtins.getFlake "/lab/flake").lib.toplevel "{name}" {settings}'
     run("nix", "build", "--impure", "--out-link", f"/lab/{name}-system", "--expr", expression)
     system, tree = Path(f"/lab/{name}-system").readlink(), Path("/lab", name)

@@ -14,10 +14,10 @@ import sys
 from pathlib import Path
 
 from tests.lab.jump import installing
-from tests.lab.node.disk import create_blank_disk, run
+from tests.lab.node.disk import create_blank_disk, create_old_disk, run
 from tests.lab.node.inside import change_root
 from tests.lab.node.lab import Lab
-from tests.lab.node.machine import DEBIAN, DISK, FIRMWARE, VARIABLES
+from tests.lab.node.machine import DEBIAN, DISK, FIRMWARE, OLD_DISK, VARIABLES
 from tests.lab.rented import images
 
 MAC, IPV4, GATEWAY, IPV6 = "52:54:00:00:00:01", "203.0.113.7", "198.51.100.1", "2001:db8:2::2"
@@ -25,6 +25,10 @@ WITHOUT_IPV4 = "PLASMATUI_LAB_WITHOUT_IPV4"
 WITH_LEASE = "PLASMATUI_LAB_WITH_LEASE"
 """The server gets its IPv4 address by a lease that names no router, and has a default route of its own. A client that
 sends its MAC address instead of a DUID gets another address."""
+
+WITH_OLD_SYSTEM = "PLASMATUI_LAB_WITH_OLD_SYSTEM"
+"""The server has a second disk with a boot loader. Its rescue system runs under UEFI too, and QEMU leaves the boot
+order to the firmware."""
 
 _UNIT = f"[Match]\nType=ether\n[Network]\nIPv6AcceptRA=no\nAddress={IPV6}/64\nGateway=fe80::1\n"
 _UNIT_IPV4 = f"Address={IPV4}/32\n[Route]\nGateway={GATEWAY}\nGatewayOnLink=yes\n"
@@ -60,19 +64,27 @@ def write_management_host() -> None:
 
 
 def start_machine(parameters: str) -> subprocess.Popen[bytes]:
+    has_old_system, is_rescue = WITH_OLD_SYSTEM in os.environ, Path("rescue").exists()
     argv = f"""
         qemu-system-x86_64 -accel tcg -machine q35,smm=off -m 1024 -nodefaults -display none -no-reboot
         -chardev file,id=line,path=console.log,append=on -serial chardev:line -device virtio-rng-pci
         -drive if=none,id=debian,format=raw,readonly=on,file={DEBIAN}/base.squashfs -device virtio-blk-pci,drive=debian
         -drive if=none,id=disk,format=raw,cache=unsafe,file={DISK}
-        -device virtio-blk-pci,drive=disk,serial=LAB1,bootindex=1
+        -device virtio-blk-pci,drive=disk,serial=LAB1{"" if has_old_system else ",bootindex=1"}
         -netdev tap,id=net,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=net,mac={MAC},romfile=
     """.split()
-    if Path("rescue").exists():
+    if has_old_system:
+        argv += [
+            "-drive",
+            f"if=none,id=old,format=raw,file={OLD_DISK}",
+            "-device",
+            "virtio-blk-pci,drive=old,serial=OLD",
+        ]
+    if is_rescue:
         Path("rescue").unlink()
         argv += ["-kernel", f"{DEBIAN}/bzImage", "-initrd", str(images.RESCUE_INITRD)]
         argv += ["-append", f"init=/nix/start {parameters}"]
-    else:  # the lab's GRUB is only for UEFI
+    if has_old_system or not is_rescue:  # the lab's GRUB is only for UEFI
         argv += ["-drive", f"if=pflash,format=raw,readonly=on,file={FIRMWARE}"]
         argv += ["-drive", "if=pflash,format=raw,file=/lab/variables.fd"]
     return subprocess.Popen(argv, stdin=subprocess.DEVNULL)
@@ -95,6 +107,8 @@ def main(directory: Path) -> None:
     images.build_rescue(unit, Path("home/.ssh/id_ed25519.pub"))
     Path("home/.ssh/known_hosts").write_text(f"{IPV4},{IPV6} {images.RESCUE_KEY.with_suffix('.pub').read_text()}")
     create_blank_disk()
+    if WITH_OLD_SYSTEM in os.environ:
+        create_old_disk()
     shutil.copyfile(VARIABLES, "/lab/variables.fd")
     Path("rescue").touch()
     parameters = images.kernel_parameters()

@@ -29,7 +29,7 @@
 
       build = attributes: derivation ({ system = "x86_64-linux"; builder = "/bin/sh"; } // attributes);
       run = name: text: build { inherit name; args = [ "-ec" "PATH=/usr/bin:/bin; ${text}" ]; };
-      script = name: text: run name "install ${builtins.toFile name "#!/bin/sh\nset -eux\n${text}"} $out";
+      script = name: text: run name "install ${builtins.toFile name "#!/bin/sh\nPATH=/usr/bin:/usr/sbin\nset -eux\n${text}"} $out";
 
       kernel = run "linux-6.12" "mkdir $out; cp ${debian}/bzImage $out/";
       initrd = run "initrd-linux-6.12.${settings.initrdTag}" "mkdir $out; cp ${settings.initrdFile} $out/initrd";
@@ -39,8 +39,13 @@
         "norandmaps" "nokaslr" # QEMU translates a library anew for each address at which a program maps it
         "systemd.default_device_timeout_sec=900" "systemd.default_timeout_start_sec=900"
       ];
+      # NixOS's GRUB for EFI brings it into the store, and not into PATH.
+      efibootmgr = run "efibootmgr-18" "install -D ${builtins.toFile "run" ''
+        #!/bin/sh
+        PATH=/usr/bin:/usr/sbin exec efibootmgr "$@"
+      ''} $out/bin/efibootmgr";
       toplevel = host: more: build (settings // {
-        inherit host keys kernel initrd;
+        inherit host keys kernel initrd debian efibootmgr;
         name = "nixos-system-${host}-25.11.${more.version or settings.version}";
         params = "${commonParams} ${settings.kernelParams}";
         programs = ./bin;

@@ -6,7 +6,17 @@ mkdir -p "$out"/bin "$out"/sw "$out"/www "$out"/etc/bin "$out"/etc/ssh "$out"/et
     "$units"/multi-user.target.wants
 cd "$out"
 
-ln -s /usr/bin sw/bin
+if [ -z "$inPath" ]; then
+    ln -s /usr/bin sw/bin
+else
+    mkdir sw/bin
+    set -f
+    for name in $inPath; do
+        if [ -e "$debian/root/usr/sbin/$name" ] || [ -L "$debian/root/usr/sbin/$name" ]; then from=sbin; else from=bin; fi
+        echo "/usr/$from/$name"
+    done | sort -u | xargs ln -s -t sw/bin
+    set +f
+fi
 [ -z "$special" ] || { mkdir specialisation && ln -s "$special" "specialisation/$specialisation"; }
 ln -s /usr/lib/modules kernel-modules
 echo "25.11.$version" >nixos-version
@@ -64,6 +74,7 @@ key=/etc/ssh/ssh_host_ed25519_key
 lines "Port $sshPort" "HostKey $key" 'PasswordAuthentication no' 'UsePAM yes' 'Subsystem sftp internal-sftp' \
     'KexAlgorithms curve25519-sha256' \
     'AuthorizedKeysFile %h/.ssh/authorized_keys /etc/ssh/authorized_keys.d/%u' >etc/ssh/sshd_config
+[ -z "$inPath" ] || echo 'SetEnv PATH=/usr/local/bin:/run/current-system/sw/bin' >>etc/ssh/sshd_config
 unit sshd 'Description=SSH Daemon' "X-Restart-Triggers=$sshPort $version" '[Service]' KillMode=process Restart=always \
     "ExecStartPre=/bin/sh -c 'mkdir -p /run/sshd; test -s $key || ssh-keygen -q -t ed25519 -N \"\" -f $key'" \
     'ExecStart=/usr/sbin/sshd -D'
@@ -76,6 +87,7 @@ if [ -n "$installer" ]; then
     exit
 fi
 
+[ "$loader" != grub ] || ln -s "$efibootmgr" efibootmgr
 ln -s "$kernel/bzImage" kernel
 ln -s "$initrd/initrd" initrd
 echo "${bootDevice:-/dev/vda1} /boot vfat umask=0077 0 0" >etc/fstab
