@@ -79,6 +79,7 @@ class Host:
         self.target: dict[str, Build] = {}
         self.tasks: set[asyncio.Task[Any]] = set()
         self.marked: dict[str, asyncio.Task[Any]] = {}
+        self.timers: dict[str, asyncio.Task[Any]] = {}  # by the fault that each ends
         self._files = FileTree(clock.wall) if system is None else None
         self._journal = Journal(clock.wall)
         self._units = Units(self._journal, clock.wall)

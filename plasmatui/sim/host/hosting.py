@@ -6,6 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from dataclasses import replace
 
+from plasmatui.sim.host import busy
 from plasmatui.sim.host.disk import Disk, make_disks, mount, name_disks
 from plasmatui.sim.host.file_tree import FileTree
 from plasmatui.sim.host.flawed_unit import start_flawed_unit
@@ -139,6 +140,8 @@ class Hosting(ABC):
             for name, _ in BASE_UNITS:
                 host.units.start(name)
             start_flawed_unit(host)
+            for fault in busy.TIMED:
+                busy.start_timer(host, fault)
         elif unit in host.units:
             host.units.start(unit)
 
@@ -146,6 +149,8 @@ class Hosting(ABC):
         """End the running system, after a shutdown or a power loss."""
         host, self.host = self.host, None
         if host is not None:
+            for fault in busy.TIMED if host.up else ():
+                self.faults.clear(fault)
             host.down()
         for listener in tuple(self._host_listeners):  # a machine that was off may begin a long self-test
             listener(None)

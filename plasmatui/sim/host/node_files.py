@@ -102,6 +102,7 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
     yield "/sys/class/net/lo/address", _text("00:00:00:00:00:00\n")
     for number, mac in enumerate(host.identity.macs):
         yield f"/sys/class/net/eth{number}/address", _text(f"{mac}\n")
+    yield "/run/systemd/system", File(DIRECTORY)
     yield "/dev/null", File(stat.S_IFCHR | 0o666)
     for number, disk in enumerate(host.visible_disks):
         yield from _devices(disk, number)

@@ -15,6 +15,7 @@ from plasmatui.sim.bmc import sdr
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.bmc.fru import Fru
 from plasmatui.sim.bmc.sel import SENSOR_SPECIFIC, Event, Sel
+from plasmatui.sim.host import busy
 from plasmatui.sim.host.hosting import Hosting
 from plasmatui.sim.host.journal import SYSTEMD
 from plasmatui.sim.machine import background, boot_text, crashes, firmware, hostile, pxe_rom
@@ -74,6 +75,7 @@ class Machine(Hosting):
     Attributes:
         powered: power state that the BMC reports.
         flags: the boot override; booted: the device of the last boot.
+        interrupted: the programs and units that were at work when a command restarted it or switched it off.
         has_lost_mains: the last power event of its chassis status.
         has_vanished: it froze, was unplugged or tests itself for long, so no kernel could refuse a connection.
     """
@@ -96,6 +98,7 @@ class Machine(Hosting):
         self.powered = False
         self.has_vanished = False
         self.has_lost_mains = False
+        self.interrupted: list[str] = []
         self._is_without_mains = False
         self._is_lid_open = False
         self.phase = Phase.OFF
@@ -136,6 +139,8 @@ class Machine(Hosting):
         self.counters.orders += 1
         if "power-stuck" in self.faults or "machine-down" in self.faults:
             return
+        if action is not PowerAction.ON:
+            self._note_interrupted_work()
         if action is PowerAction.ON:
             if not self.powered:
                 self._run(self._power_on())
@@ -150,6 +155,10 @@ class Machine(Hosting):
             self._run(self._cycle())
         else:
             self._run(self._reset())
+
+    def _note_interrupted_work(self) -> None:
+        if self.host is not None and self.host.up:
+            self.interrupted += busy.work_in_progress(self.host)
 
     def start_running(self) -> None:
         """Start as a machine that was installed and switched on long ago."""
@@ -168,6 +177,8 @@ class Machine(Hosting):
                 self._run(self._freeze())
         if new == "system-disk-gone" and self.system is not None:
             self._run(self._crash())
+        if new in busy.TIMED and self.host is not None:
+            busy.start_timer(self.host, new)
         if new == "thermal-trip" and self.powered:
             self._run(self._trip())
         if self._is_lid_open != ("lid-open" in self.faults):
@@ -484,6 +495,8 @@ class Machine(Hosting):
             self._shell.interrupt_line(f"[{self._uptime() + 30:12.6f}] {SYSRQ_HELP}")
 
     def leave(self, how: str) -> None:
+        if how != "power-lost":
+            self._note_interrupted_work()
         ways = {"reboot": self._reboot, "kexec": self._kexec, "power-lost": self._lose_mains}
         self._run(ways.get(how, self._halt)())
 

@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 
+from plasmatui.sim.host import busy
 from plasmatui.sim.host.backup_unit import update_backup_unit
 from plasmatui.sim.host.commands.arguments import Options
 from plasmatui.sim.host.commands.journal import short_form
@@ -32,6 +33,9 @@ async def _systemctl(call: Call) -> int:
     verb, *names = options.rest or ["list-units"]
     if verb in ("reboot", "poweroff", "halt", "kexec", "is-system-running"):
         return await _SYSTEM[verb](call)
+    if (verb, names, call.user) == ("start", ["reboot.target"], "root"):  # logind is not asked
+        call.host.power("reboot")
+        return 0
     if verb in ("list-units", "list-timers", "list-unit-files"):
         return _list_units(call, options, names)
     if verb in ("daemon-reload", "daemon-reexec", "preset", "enable", "disable"):
@@ -64,6 +68,10 @@ async def _power(call: Call) -> int:
     verb = next(word for word in call.arguments if not word.startswith("-"))
     if call.user != "root":
         return call.fail("Call to Reboot failed: Interactive authentication required.")
+    is_blocked = any(each.blocks_shutdown and each.mode == "block" for each in busy.inhibitors(call.host))
+    if is_blocked:  # without polkit, logind refuses root also with --check-inhibitors=no
+        method = {"poweroff": "PowerOff", "halt": "Halt"}.get(verb, "Reboot")
+        return call.fail(f"Call to {method} failed: Access denied")
     call.host.power({"reboot": "reboot", "kexec": "kexec"}.get(verb, "poweroff"))
     return 0
 
