@@ -100,6 +100,7 @@ def test_a_machine_without_a_past_needs_a_recent_record():
     assert Machine(AC, is_known=False).reasons() == ()
     assert Machine(AC, is_known=False).logs(STARTED, LOST).wait(MONTH).reasons() == ()
     assert Machine(AC, is_known=False).logs(STARTED, LOST).wait(3600).reasons() == (MAINS,)
+    assert Machine(AC, is_known=False).logs(LOST, STARTED).wait(3600).reasons() == ()
     assert Machine(LID, is_known=False).reasons() == (OPEN_LID,)
 
 

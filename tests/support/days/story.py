@@ -31,6 +31,10 @@ WRONG_MOUNTS = {"generation-unbootable", "unbootable-since"}
 NOT_DRAWN = {"long-fsck", "networkd-fails"}
 """The first has a mishap of its own, and the second concerns only `install --kexec`."""
 
+NOT_DRAWN |= {"stays-off", "thermal-trip", "lid-open"}
+NOT_DRAWN |= {"inhibitor", "weak-inhibitor", "package-manager", "harmless-locks"}
+"""They mean something only beside a loss of mains, a power command or a reboot."""
+
 LASTING = (
     *("mirror-degraded", "supply-failed", "system-disk-gone", "data-disk-gone", "disk-failing"),
     *("kernel-crashes=120", "unit-failed", "unit-crash-loop"),
