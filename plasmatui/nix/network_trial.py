@@ -1,4 +1,4 @@
-"""Try a new system's networkd files in the installer, under a timer. `network_trial.sh` does the work there."""
+"""Try a new system's network in the installer, under a timer. `network_trial.sh` does the work there."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.nix.network_units import parse_unit
+from plasmatui.nix.reachability import Access
 from plasmatui.nix.running_network import KernelRoute, Link
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
@@ -22,7 +24,7 @@ class TrialState(StrEnum):
     NONE = "none"
     APPLYING = "applying"
     TRYING = "trying"
-    """Nothing is left of the installer's network, and networkd runs with the new files."""
+    """Nothing is left of the installer's network, and networkd runs with the new files, or the scripts have run."""
     RESTORING = "restoring"
     RESTORED = "restored"
     ABORTED = "aborted"
@@ -44,8 +46,17 @@ def trial_argv(*words: str) -> tuple[str, ...]:
     return ("bash", "-s", "network-trial", *words)
 
 
+def files_of(access: Access) -> dict[str, str]:
+    """Return the files for `start_argv`. A tunnel with secrets is left out, so the login must do without it."""
+    if access.is_scripted:
+        return {f"{name}.sh": text for name, text in access.scripts.items()}
+    files = {name: text for name, text in access.units.items() if not parse_unit(text).has_secrets}
+    return files | {"networkd.conf": access.networkd_conf or ""}
+
+
 def start_argv(units: Mapping[str, str], duration: int) -> tuple[str, ...]:
-    files = {name: text for name, text in units.items() if name.endswith((".network", ".netdev")) and "/" not in name}
+    kinds = (".network", ".netdev", ".sh", "networkd.conf")
+    files = {name: text for name, text in units.items() if name.endswith(kinds) and "/" not in name}
     return trial_argv("start", str(duration), *(word for file in files.items() if file[1] for word in file))
 
 
@@ -81,5 +92,6 @@ def _facts(links: bytes, routes4: bytes, routes6: bytes) -> Iterator[str]:
         for route in msgspec.json.decode(routes or b"[]", type=list[KernelRoute]):
             via = f" via {route.next_hop}" if route.next_hop else ""
             to = f"default (IPv{version})" if route.dst == "default" else route.dst
-            if route.protocol != "kernel":  # those follow from the addresses
-                yield clean_line(f"route {to}{via} on {route.dev or route.type}", 160)
+            table = "" if route.table == "main" else f" in table {route.table}"
+            if route.protocol != "kernel" and route.table != "local":  # those follow from the addresses
+                yield clean_line(f"route {to}{via} on {route.dev or route.type}{table}", 160)

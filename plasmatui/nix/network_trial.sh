@@ -1,5 +1,5 @@
-# plasmatui: tries the networkd files of a new system in the installer. It needs bash, coreutils, grep, sed, iproute2
-# and systemd.
+# plasmatui: tries the network of a new system in the installer: the files of networkd, or NixOS's scripts (NAME.sh).
+# It needs bash, coreutils, grep, sed, iproute2 and systemd.
 #
 #   network-trial start SECONDS [NAME TEXT]...   begins a trial; prints "unsupported" if the installer cannot run one
 #   network-trial state                          prints none, applying, trying, restoring, restored or aborted
@@ -77,7 +77,7 @@ set_state() {
 
 snapshot() {
     local words
-    for words in address "-4 route" "-6 route"; do printf '%s\n' "$(ip -json $words show)"; done
+    for words in address "-4 route show table all" "-6 route show table all"; do printf '%s\n' "$(ip -json $words)"; done
 }
 
 # Prints the name, MAC address and MTU of each interface.
@@ -91,7 +91,7 @@ list_links() {
 
 # Leaves the NICs as a boot finds them: down, and without addresses, routes, leases or interfaces on top of them.
 clear_network() {
-    local kind name
+    local kind name version table priority
     systemctl stop 'systemd-networkd*.socket' systemd-networkd.service
     for kind in vlan bridge bond; do
         ip -brief link show type $kind | while read -r name _; do ip link delete "${name%@*}"; done
@@ -102,9 +102,15 @@ clear_network() {
         ip address flush dev "$name"
     done
     ip address flush dev lo scope global
-    ip -4 route flush table main
-    ip -6 route flush table main
-    rm -f /run/systemd/netif/leases/* /run/systemd/netif/links/*
+    for version in -4 -6; do
+        for table in main $(ip $version route show table all | grep -oP ' table \K\S+' | sort -u); do
+            [ "$table" = local ] || ip $version route flush table "$table"
+        done
+        for priority in $(ip $version rule show | cut -d : -f 1 | grep -vxE '0|32766|32767'); do
+            ip $version rule delete priority "$priority"
+        done
+    done
+    rm -f /run/systemd/netif/leases/* /run/systemd/netif/links/* /run/systemd/netif/state
 }
 
 start_networkd() {
@@ -113,13 +119,26 @@ start_networkd() {
     systemctl restart systemd-networkd.service
 }
 
+# As at a boot, a script that fails leaves what it has done. Without networkd, the kernel listens to routers itself.
+run_scripts() {
+    local file name
+    for file; do
+        name=$(basename "$file" .sh)
+        ip link set "$name" addrgenmode eui64
+        echo 1 >"/proc/sys/net/ipv6/conf/$name/accept_ra"
+        "$BASH" -e "$file"
+    done
+}
+
 apply() {
+    local scripts=("$here"/units/*.sh)
     sleep 1 # the caller still waits for the end of `start`
     mkdir -p "${override%/*}" /run/systemd/network || return 1
     printf '%s\n' '[Service]' "BindReadOnlyPaths=$here/units:/etc/systemd/network" \
-        "BindReadOnlyPaths=$here/empty:/run/systemd/network $here/machine-id:/etc/machine-id" >$override || return 1
+        "BindReadOnlyPaths=$here/empty:/run/systemd/network $here/machine-id:/etc/machine-id" \
+        "BindReadOnlyPaths=-$here/units/networkd.conf:/etc/systemd/networkd.conf" >$override || return 1
     clear_network
-    start_networkd || return 1
+    if [ -e "${scripts[0]}" ]; then run_scripts "${scripts[@]}"; else start_networkd || return 1; fi
     set_state trying
     exec sleep infinity
 }

@@ -1,23 +1,22 @@
 """Decide whether an evaluated system would accept the SSH connection that the running system has accepted.
 
 The network is read from the units that systemd-networkd would get (systemd.network(5)), or from NixOS's scripted
-networking (nixos/modules/tasks/network-interfaces-scripted.nix).
+networking (`scripted_network`).
 """
 
 from __future__ import annotations
 
-import contextlib
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
-from ipaddress import ip_address, ip_interface, ip_network
 from typing import Final
 
 import msgspec
 
 from plasmatui.base.macs import parse_mac
-from plasmatui.inventory.interfaces import IpAddress, IpInterface, IpNetwork
+from plasmatui.inventory.interfaces import IpAddress
+from plasmatui.nix import scripted_network
+from plasmatui.nix.network_units import ANYWHERE, TRUE, Route, Unit, parse_unit
 from plasmatui.nix.running_network import Address, Link, RunningNetwork, is_made_from_mac
 
 APPLY: Final = r"""(config: let
@@ -26,27 +25,19 @@ APPLY: Final = r"""(config: let
     sshd = config.services.openssh;
     on = service: service.enable or false;
     has = pattern: text: b.length (b.split pattern text) > 1;
-    lines = each: b.concatStringsSep "" (map (line: "${line}\n") each);
-    gateway = it: if it == null || it.address == "" then [ ]
-      else [ "[Route]" "Gateway=${it.address}" "GatewayOnLink=yes" ];
-    route = it: [ "[Route]" "Destination=${it.address}/${toString it.prefixLength}" "GatewayOnLink=yes" ]
-      ++ (if it.via == null then [ ] else [ "Gateway=${it.via}" ]);
-    scripted = name: it: lines ([ "[Match]" "Name=${name}" "[Network]" ]
-      ++ map (each: "Address=${each.address}/${toString each.prefixLength}") (it.ipv4.addresses ++ it.ipv6.addresses)
-      ++ (if it.useDHCP == true || it.useDHCP == null && net.useDHCP && it.ipv4.addresses == [ ]
-        then [ "DHCP=yes" ] else [ ])
-      ++ b.concatMap route (it.ipv4.routes ++ it.ipv6.routes)
-      ++ gateway net.defaultGateway ++ gateway net.defaultGateway6);
+    scripted = SCRIPTED config;
     text = _: unit: if unit.enable && unit.text != null then b.unsafeDiscardStringContext unit.text else "";
     named = suffix: units:
       b.listToAttrs (map (name: { name = name + suffix; value = units.${name}; }) (b.attrNames units));
+    of_networkd = b.filter (name: !has "[.]link$" name) (b.attrNames networkd.units); # udev reads the others
     is_layered = b.any (kind: (net.${kind} or { }) != { }) [ "bonds" "bridges" "vlans" "macvlans" "vswitches" ];
     firewall = net.firewall;
     opened = each: each.allowedTCPPorts or [ ];
   in if !(config ? networking.localCommands && config ? networking.firewall.allowedTCPPorts) then null else {
-    units = (if networkd.enable then b.mapAttrs text networkd.units else { })
-      // (if net.useNetworkd then { } else named ".network" (b.mapAttrs scripted net.interfaces
-        // (if net.useDHCP then { "~dhcpcd" = "[Network]\nDHCP=yes\n"; } else { })));
+    units = b.mapAttrs text (b.removeAttrs networkd.units (if networkd.enable then [ ] else of_networkd))
+      // (if net.useNetworkd then { } else named ".network" scripted.units);
+    scripts = if networkd.enable && b.any (has "[.]network$") of_networkd then { } else scripted.scripts;
+    networkd_conf = config.environment.etc."systemd/networkd.conf".text or null;
     has_other_manager = on (net.networkmanager or { }) || on (net.ifstate or { }) || on (config.services.connman or { })
       || on (config.services.cloud-init or { }) || has "ip +[-alr]|ifconfig|dhc" net.localCommands
       || !net.useNetworkd && is_layered;
@@ -62,12 +53,11 @@ APPLY: Final = r"""(config: let
     passwords = (sshd.settings.PasswordAuthentication or false) != false;
     firewall = firewall.enable;
     open_ports = b.concatMap opened ([ firewall ] ++ b.attrValues firewall.interfaces);
-  })"""
+  })""".replace("SCRIPTED", scripted_network.APPLY)
 """A nix function that returns `Access` for a configuration of NixOS, or else null. `b` stands for nix's builtins."""
 
-_TRUE: Final = ("yes", "true", "on", "1")
-_WITH_SECRETS: Final = ("WireGuard", "WireGuardPeer", "MACsecTransmitAssociation", "MACsecReceiveAssociation")
-_ANYWHERE: Final = {4: ip_network("0.0.0.0/0"), 6: ip_network("::/0")}
+
+_SCRIPTED_REMEDY: Final = " (networking.defaultGateway needs its `interface` for a gateway outside the subnet)"
 
 
 class Access(msgspec.Struct, frozen=True):
@@ -77,6 +67,8 @@ class Access(msgspec.Struct, frozen=True):
         units: the texts of its `.network` and `.netdev` files, by name.
         has_other_manager: something else may set up its network, such as NetworkManager.
         is_scripted: some `units` only describe what NixOS's own scripts do.
+        scripts: those scripts by interface, if they can run in an installer, and networkd has no part in the network.
+        networkd_conf: the text of that file, if it has one.
         renames: udev's rules or the kernel's parameters give its NICs other names than they have in the installer.
         name_servers: those that belong to no interface.
         listens: the addresses of its sshd; none for all.
@@ -95,6 +87,8 @@ class Access(msgspec.Struct, frozen=True):
     has_routing_daemon: bool = False
     renames: bool = False
     name_servers: tuple[str, ...] = ()
+    scripts: dict[str, str] = {}
+    networkd_conf: str | None = None
 
 
 @dataclass(frozen=True)
@@ -106,34 +100,6 @@ class Obstacle:
     is_of_network: bool = False
 
 
-@dataclass(frozen=True)
-class _Route:
-    to: IpNetwork
-    via: IpAddress | None = None
-    is_on_link: bool = False
-    metric: int = 0
-
-
-@dataclass(frozen=True)
-class _Unit:
-    """A unit file. `values`: by section and key. `vlan`, `is_bonded`: what lies between its interface and the NIC."""
-
-    values: dict[tuple[str, str], list[str]]
-    addresses: list[IpInterface] = field(default_factory=list)
-    routes: list[_Route] = field(default_factory=list)
-    vlan: int | None = None
-    is_bonded: bool = False
-
-    def words(self, section: str, *keys: str) -> list[str]:
-        return [word for key in keys for value in self.values.get((section, key), ()) for word in value.split()]
-
-    def is_automatic(self, version: int) -> bool:
-        """Whether it takes addresses and routes of this IP version from the network."""
-        if {*_TRUE, f"ipv{version}"}.intersection(self.words("Network", "DHCP")):
-            return True
-        return version == 6 and all(word in _TRUE for word in self.words("Network", "IPv6AcceptRA"))
-
-
 def obstacles(access: Access, network: RunningNetwork, user: str) -> list[Obstacle]:
     """Return why the login that has read the running network would fail on the new system."""
     of_network = (replace(each, is_of_network=True) for each in _network_obstacles(access, network))
@@ -141,14 +107,16 @@ def obstacles(access: Access, network: RunningNetwork, user: str) -> list[Obstac
 
 
 def why_not_triable(access: Access, network: RunningNetwork) -> str:
-    """Return why networkd in the installer would not behave as the new system does, or "" if it would."""
+    """Return why the installer would not behave as the new system does, or "" if it would."""
     networks, devices = _units(access, ".network"), _units(access, ".netdev")
-    if access.has_other_manager or access.is_scripted or not networks:
-        return "it is not set up by systemd-networkd alone"
+    if access.has_other_manager or not networks or (access.is_scripted and not access.scripts):
+        return "it is not set up by systemd-networkd alone, nor by scripts that the installer can run"
+    if access.is_scripted and _needs_dhcp_client(networks, network):
+        return "it needs dhcpcd, which the installer lacks"
     if access.has_routing_daemon:
         return "a routing daemon may bring its routes"
-    if any("Key" in key and section in _WITH_SECRETS for unit in devices for section, key in unit.values):
-        return "it has a tunnel with secrets"
+    if any(unit.has_secrets and _may_carry_login(unit, networks, network) for unit in devices):
+        return "this login may use a tunnel with secrets"
     if any(unit.words("Link", "MACAddress") for unit in _units(access, ".link")):
         return "a .link file changes a MAC address"
     if any(unit.words("Match", "Host") for unit in (*networks, *devices)):
@@ -160,7 +128,32 @@ def why_not_triable(access: Access, network: RunningNetwork) -> str:
     return ""
 
 
-def _names_nics(networks: Sequence[_Unit], devices: Sequence[_Unit]) -> bool:
+def _needs_dhcp_client(networks: Sequence[Unit], network: RunningNetwork) -> bool:
+    login = network.login.address
+    static = [unit for unit in networks if not unit.words("Network", "DHCP")]
+    is_static = any(own.ip == login for unit in static for own in unit.addresses)
+    return not is_static or _may_have_lease_elsewhere(networks, network)
+
+
+def _may_have_lease_elsewhere(networks: Sequence[Unit], network: RunningNetwork) -> bool:
+    """Whether a lease on another interface than that of the login may bring the route back."""
+    found = network.find(network.login.address)
+    others = [link for link in network.links if found is None or link is not found[0]]
+    has_lease = any(each.dynamic for link in others for each in link.addr_info)
+    return has_lease and any(unit.words("Network", "DHCP") for unit in networks)
+
+
+def _may_carry_login(tunnel: Unit, networks: Sequence[Unit], network: RunningNetwork) -> bool:
+    """Whether a tunnel has the login's address, or a route to its client in any table."""
+    login = network.login
+    own = [unit for unit in networks if any(map(unit.has_name, tunnel.words("NetDev", "Name")))]
+    addresses = [address for unit in own for address in unit.addresses]
+    destinations = [*tunnel.peer_routes, *(route.to for unit in own for route in unit.routes)]
+    destinations += [address.network for address in addresses]
+    return any(address.ip == login.address for address in addresses) or any(login.client in to for to in destinations)
+
+
+def _names_nics(networks: Sequence[Unit], devices: Sequence[Unit]) -> bool:
     virtual = {"lo", *(name for unit in devices for name in unit.words("NetDev", "Name"))}
     return any(name not in virtual for unit in networks for name in unit.words("Match", "Name"))
 
@@ -196,7 +189,7 @@ def _sshd_obstacles(access: Access, network: RunningNetwork, user: str) -> Itera
         yield Obstacle(f"its sshd does not listen on port {login.port}", is_certain=True)
     elif access.firewall and login.port not in access.open_ports:  # a rule of the user's may open it
         yield Obstacle(f"its firewall does not open port {login.port}", is_certain=False)
-    wanted = {str(login.address), str(_ANYWHERE[login.address.version].network_address)}
+    wanted = {str(login.address), str(ANYWHERE[login.address.version].network_address)}
     if access.listens and wanted.isdisjoint(each.strip("[]") for each in access.listens):
         yield Obstacle(f"its sshd does not listen on {login.address}", is_certain=False)
     if user == "root" and not access.root_login:
@@ -227,7 +220,7 @@ def _network_obstacles(access: Access, network: RunningNetwork) -> list[Obstacle
 
 
 def _unit_obstacles(
-    unit: _Unit, access: Access, network: RunningNetwork, link: Link, now: Address
+    unit: Unit, access: Access, network: RunningNetwork, link: Link, now: Address
 ) -> Iterator[Obstacle]:
     address = network.login.address
     if any(own.ip == address for own in unit.addresses):
@@ -242,16 +235,19 @@ def _unit_obstacles(
         yield Obstacle(f"it would ask the network for {address}, which is a static address now", is_certain=False)
 
 
-def _route_obstacles(unit: _Unit, access: Access, network: RunningNetwork) -> Iterator[Obstacle]:
+def _route_obstacles(unit: Unit, access: Access, network: RunningNetwork) -> Iterator[Obstacle]:
     """Follow the replies to this login."""
     login, units = network.login, _units(access, ".network")
     version = login.address.version
-    connected = [_Route(address.network) for each in units for address in each.addresses]
+    connected = [Route(address.network) for each in units for address in each.addresses]
     routes = [*connected, *(route for each in units for route in each.routes)]
-    fitting = [route for route in routes if login.client in route.to]
+    has_rules = any(section == "RoutingPolicyRule" for each in units for section, _ in each.values)
+    fitting = [route for route in routes if login.client in route.to and (route.is_in_main_table or has_rules)]
+    remedy = _SCRIPTED_REMEDY if access.is_scripted else ""
     if not fitting:
         if not unit.is_automatic(version):
-            yield Obstacle(f"it would have no route back to {login.client}", is_certain=True)
+            is_certain = not _may_have_lease_elsewhere(units, network)
+            yield Obstacle(f"it would have no route back to {login.client}{remedy}", is_certain)
         elif not _has_automatic_route(network):
             yield Obstacle(f"it would have a route back to {login.client} only if the network announces one", False)
         return
@@ -260,11 +256,16 @@ def _route_obstacles(unit: _Unit, access: Access, network: RunningNetwork) -> It
         new, old = (f"through {via}" if via else "directly" for via in (route.via, login.gateway))
         yield Obstacle(f"it would answer {login.client} {new}, and the running system answers {old}", False)
     elif not _reaches_gateway(route, routes):
-        text = f"its gateway {route.via} is outside its subnets, and lacks GatewayOnLink"
+        text = f"its gateway {route.via} is outside its subnets{remedy or ', and lacks GatewayOnLink'}"
         yield Obstacle(text, is_certain=not unit.words("Network", "DHCP"))
+    elif access.is_scripted and (broken := [each for each in unit.routes if not _reaches_gateway(each, routes)]):
+        text = (
+            f"its script for this NIC would stop at the route to {broken[0].to}, whose gateway is outside its subnets"
+        )
+        yield Obstacle(text, is_certain=False)
 
 
-def _reaches_gateway(route: _Route, routes: Sequence[_Route]) -> bool:
+def _reaches_gateway(route: Route, routes: Sequence[Route]) -> bool:
     if route.via is None or route.is_on_link or route.via.is_link_local:
         return True
     return any(each.via is None and route.via in each.to for each in routes)
@@ -279,7 +280,7 @@ def _has_automatic_route(network: RunningNetwork) -> bool:
     return any(route.protocol in ("dhcp", "ra") for route in network.routes[login.address.version])
 
 
-def _units_on(nic: Link, access: Access) -> list[_Unit]:
+def _units_on(nic: Link, access: Access) -> list[Unit]:
     """Return the units that may get a NIC, and those of the bonds, bridges and VLANs on top of it."""
     units = _units(access, ".network")
     devices = {name: unit for unit in _units(access, ".netdev") for name in unit.words("NetDev", "Name")}
@@ -287,14 +288,14 @@ def _units_on(nic: Link, access: Access) -> list[_Unit]:
     for unit in units:  # networkd takes the first one that matches
         if not _may_match(unit, nic, devices):
             continue
-        if not set(_TRUE).intersection(unit.words("Link", "Unmanaged")):
+        if not set(TRUE).intersection(unit.words("Link", "Unmanaged")):
             found.append(unit)
-        if unit.words("Match", "PermanentMACAddress", "MACAddress"):
+        if unit.words("Match", "PermanentMACAddress", "MACAddress") or _keeps_name(unit, nic, access):
             break
     visited = set()
     for below in found:  # it grows meanwhile
         for name in below.words("Network", "Bond", "Bridge", "VLAN"):
-            above = next((each for each in units if _has_name(each, (name,))), None)
+            above = next((each for each in units if each.has_name(name)), None)
             if above is None or name in visited or name not in devices:
                 continue
             visited.add(name)
@@ -304,7 +305,7 @@ def _units_on(nic: Link, access: Access) -> list[_Unit]:
     return found
 
 
-def _may_match(unit: _Unit, nic: Link, devices: dict[str, _Unit]) -> bool:
+def _may_match(unit: Unit, nic: Link, devices: dict[str, Unit]) -> bool:
     macs = {parse_mac(word) for word in unit.words("Match", "PermanentMACAddress", "MACAddress")}
     if macs and nic.permanent_mac not in macs:
         return False
@@ -317,43 +318,11 @@ def _may_match(unit: _Unit, nic: Link, devices: dict[str, _Unit]) -> bool:
     return not all(pattern in devices or pattern == "lo" for pattern in patterns)
 
 
-def _has_name(unit: _Unit, names: Sequence[str]) -> bool:
-    return any(fnmatchcase(name, pattern) for name in names for pattern in unit.words("Match", "Name"))
+def _keeps_name(unit: Unit, nic: Link, access: Access) -> bool:
+    """Whether a script names a NIC as it is called now and will be called then, so that dhcpcd leaves it alone."""
+    names = [name for name in (nic.ifname, *nic.altnames) if fnmatchcase(name, "eth[0-9]*") == access.renames]
+    return access.is_scripted and any(map(unit.has_name, names))
 
 
-def _units(access: Access, suffix: str) -> list[_Unit]:
-    return [_parse_unit(text) for name, text in sorted(access.units.items()) if name.endswith(suffix) and text]
-
-
-def _parse_unit(text: str) -> _Unit:
-    """Like networkd, skip the values that are wrong."""
-    sections: list[tuple[str, dict[str, str]]] = [("", {})]
-    values: dict[tuple[str, str], list[str]] = defaultdict(list)
-    for line in map(str.strip, text.splitlines()):
-        key, has_value, value = line.partition("=")
-        if line.startswith("["):
-            sections.append((line.strip("[]"), {}))
-        elif has_value:
-            name, own = sections[-1]
-            own[key.strip()] = value.strip()
-            values[name, key.strip()].append(value.strip())
-    unit = _Unit(values)
-    for word in (*unit.words("Network", "Address"), *unit.words("Address", "Address")):
-        with contextlib.suppress(ValueError):
-            unit.addresses.append(ip_interface(word))
-    routes = [own for name, own in sections if name == "Route"]
-    routes += [{"Gateway": word} for word in unit.words("Network", "Gateway")]
-    routes += [{"Destination": own["Peer"]} for name, own in sections if name == "Address" and "Peer" in own]
-    for settings in routes:
-        with contextlib.suppress(ValueError, KeyError):
-            unit.routes.append(_parse_route(settings))
-    return unit
-
-
-def _parse_route(settings: dict[str, str]) -> _Route:
-    via = ip_address(settings["Gateway"]) if "Gateway" in settings else None
-    if via is not None and "Destination" not in settings:
-        to = _ANYWHERE[via.version]
-    else:
-        to = ip_network(settings["Destination"], strict=False)
-    return _Route(to, via, settings.get("GatewayOnLink") in _TRUE, int(settings.get("Metric", 0)))
+def _units(access: Access, suffix: str) -> list[Unit]:
+    return [parse_unit(text) for name, text in sorted(access.units.items()) if name.endswith(suffix) and text]

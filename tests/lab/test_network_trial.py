@@ -44,15 +44,31 @@ def network(*lines):
 async def test_only_a_network_that_lets_a_login_through_passes_and_the_old_one_returns(container, monkeypatch):
     monkeypatch.setattr(network_trial, "SETTLE_TIME", 0.5)
     host = OpenSsh(container.lab)
-    show = "ip -brief -4 address; ip route; cat /sys/class/net/host0/mtu"
+    show = "ip -brief -4 address; ip -4 route show table all; ip rule; cat /sys/class/net/host0/mtu"
     before = container.ssh(show)
 
     good = network(f"Address={ADDRESS}/24", "Address=10.9.0.2/24", "DNS=10.9.0.53", "[Link]", "MTUBytes=1400")
     assert await network_trial.Trial(host, print).run(good) == network_trial.Outcome(silent_resolvers=("10.9.0.53",))
     assert container.ssh(show) == before
 
+    # The only route is in a table whose name networkd.conf gives, and the tunnel's key does not exist here.
+    table = ("[Route]", "Destination=192.0.2.0/24", "Table=own", "[RoutingPolicyRule]", "To=192.0.2.0/24", "Table=own")
+    tunnel = "[NetDev]\nName=wg0\nKind=wireguard\n[WireGuard]\nPrivateKey=secret"
+    units = network(f"Address={ADDRESS}/32", *table).units | {"20-wg0.netdev": tunnel}
+    named = Access(units, networkd_conf="[Network]\nRouteTable=own:7\n")
+    assert await network_trial.Trial(host, print).run(named) == network_trial.Outcome()
+    assert container.succeeds("! grep -r PrivateKey=secret /run/plasmatui-network-trial")
+    assert container.ssh(show) == before
+
+    script = f"ip link set dev host0 up\nip addr replace {ADDRESS}/24 dev host0 nodad"
+    scripted = Access(is_scripted=True, scripts={"absent0": "ip link set dev absent0 up", "host0": script})
+    assert await network_trial.Trial(host, print).run(scripted) == network_trial.Outcome()
+    assert container.ssh(show) == before
+
     # The address is right, so only a trial that has removed the old routes can fail.
-    without_route = network(f"Address={ADDRESS}/32")
-    with pytest.raises(NodeFailedError, match=f"lacked: address {ADDRESS}/24.*instead: address {ADDRESS}/32"):
+    without_route = network(f"Address={ADDRESS}/32", "[Route]", "Destination=10.9.0.0/24", "Type=blackhole", "Table=8")
+    with pytest.raises(
+        NodeFailedError, match=f"lacked: address {ADDRESS}/24.*instead: address {ADDRESS}/32.*in table 8"
+    ):
         await network_trial.Trial(host, print, duration=15).run(without_route)
     assert container.ssh(show) == before

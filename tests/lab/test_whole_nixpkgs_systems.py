@@ -2,6 +2,7 @@
 unlocking of its disk. On request, as test_whole_nixpkgs.py."""
 
 import json
+import subprocess
 
 import msgspec
 import pytest
@@ -16,14 +17,14 @@ from plasmatui.nix.disks.pools import pool_obstacles
 from plasmatui.nix.flake import Location
 from plasmatui.nix.networks import APPLY as NETWORKS
 from plasmatui.nix.reachability import APPLY as ACCESS
-from plasmatui.nix.reachability import Access, obstacles
+from plasmatui.nix.reachability import Access, obstacles, why_not_triable
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.node import luks
 from tests.lab.node.units import provisioning_unit
 from tests.lab.test_whole_nixpkgs import evaluate, pytestmark, rendered  # noqa: F401 - a fixture and the marks
 from tests.support.rented import unit_texts
-from tests.unit.nix.test_running_network import ONLY_IPV6, ROUTED
+from tests.unit.nix.test_running_network import ONLY_IPV6, ROUTED, V4, address, link, running
 
 INVENTORY = """\
 version: 1
@@ -166,9 +167,8 @@ nodes:
         routes: [{to: 10.0.0.0/8, via: 10.1.0.1, metric: 5}, {to: 172.16.0.0/24}]
 """
 SCRIPTED = """{ networking = {
-  useDHCP = false;
   interfaces.enp1s0.ipv4.addresses = [ { address = "203.0.113.7"; prefixLength = 32; } ];
-  defaultGateway = { address = "GATEWAY"; interface = "enp1s0"; };
+  SETTINGS
 }; services.openssh.enable = true; }"""
 
 
@@ -187,16 +187,41 @@ def test_rented_server_evaluates_without_a_boot_server_and_is_reachable_by_keys_
     access = parse_configuration(json.dumps(found["read"]).encode()).access
     assert [obstacles(access, network, "root") for network in (ROUTED, ONLY_IPV6)] == [[], []]
     assert (access.passwords, found["asks"], access.firewall) == (False, False, True)
+    assert access.networkd_conf.startswith("[Network]")
     assert (access.open_ports, found["udp"]) == ((22,), [])
     for name, text in unit_texts(load(tmp_path / "inventory.yaml"), "web1").items():  # what the other tests assume
         assert set(text.splitlines()) - {"[Network]"} <= set(access.units[name].splitlines())
 
 
-def test_scripted_networking_of_an_own_flake_is_understood(evaluate):  # noqa: F811
-    systems = [f"(host {SCRIPTED.replace('GATEWAY', each)}).config" for each in ("198.51.100.1", "198.51.100.2")]
-    found = evaluate(f"let b = builtins; in map {ACCESS} [ {' '.join(systems)} ]")
-    right, wrong = (obstacles(msgspec.convert(each, Access), ROUTED, "root") for each in found)
-    assert (right, ["through 198.51.100.2" in each.text for each in wrong]) == ([], [True])
+def test_scripted_networking_is_predicted_as_its_own_script_behaves(evaluate):  # noqa: F811
+    """The real kernel runs each script, in a network namespace of its own."""
+    on_link = 'defaultGateway = { address = "198.51.100.1"; interface = "enp1s0"; };'
+    routes = "interfaces.enp1s0.ipv4.routes = [ {{ {} }} ];".format
+    default = 'address = "0.0.0.0"; prefixLength = 0; via = "198.51.100.1";'
+    cases = {
+        on_link: True,
+        on_link.replace("100.1", "100.2"): False,
+        'defaultGateway = "198.51.100.1";': False,
+        'defaultGateway = "198.51.100.1";' + routes('address = "198.51.100.1"; prefixLength = 32;'): False,
+        routes(default): False,
+        routes(default + 'options.onlink = "";'): True,
+        routes(default + 'options = { onlink = ""; table = "7"; };'): False,
+        on_link + routes('address = "10.0.0.0"; prefixLength = 8; via = "10.9.9.9";'): False,
+    }
+    systems = " ".join(f"(host {SCRIPTED.replace('SETTINGS', each)}).config" for each in cases)
+    found = msgspec.convert(evaluate(f"let b = builtins; in map {ACCESS} [ {systems} ]"), list[Access])
+    network = running([link("enp1s0", address(f"{V4}/32"))])
+    assert [not obstacles(each, network, "root") for each in found] == list(cases.values())
+    assert why_not_triable(found[0], network) == ""
+
+    def has_route(access):
+        machine = (
+            'mount -t tmpfs run /run; ip link add enp1s0 type veth peer name up0; ip link set up0 up; bash -ec "$0"'
+        )
+        argv = ["unshare", "-rnm", "sh", "-c", f"{machine}; ip route get 192.0.2.9", access.scripts["enp1s0"]]
+        return "192.0.2.9 via 198.51.100.1" in subprocess.run(argv, capture_output=True, text=True).stdout
+
+    assert list(map(has_route, found)) == list(cases.values())
 
 
 def test_pool_on_a_disk_without_a_serial_number_is_found_or_named(evaluate, tmp_path):  # noqa: F811

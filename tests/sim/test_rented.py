@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import re
 import signal
 
@@ -22,12 +23,12 @@ from tests.support.rented import GATEWAY, evaluate, rent
 pytestmark = pytest.mark.usefixtures("services_without_tls")
 
 KEXEC, DONE = InstallOrder(kexec=True), OperationState.DONE
-NODES = ("node01", "node02", "node03", "node04")
+NODES = ("node01", "node02", "node03", "node04", "node05")
 
 
 @pytest.fixture(scope="module")
 def site():
-    with quick_site(nodes=4, on=4, voters=1) as made:
+    with quick_site(nodes=5, on=5, voters=1) as made:
         rent(made, *NODES)
         made.engine()
         yield made
@@ -111,13 +112,32 @@ def test_network_that_fails_its_trial_leaves_the_disks_intact_also_if_the_engine
     site.do(asyncio.sleep(20))
     site.stop_engine(signal.SIGKILL)
     site.engine()
-    row = node_of(Operator(site).ended(number, 4000), "node03")
+    operator = Operator(site)
+    operator.wait(number, "the question", lambda record: "No login got through" in record.nodes[0].question, 4000)
+    operator.ask(wire.ReleaseOperation(number, "node03", "stop"))
+    row = node_of(operator.ended(number), "node03")
     assert (row.error, machine(site, "node03").disks[0].wipes) == ("install-unreachable", 0), row.message
     assert "To start the old system, run `reboot`" in row.message
 
     evaluate(site, "node03")
     record = Operator(site).run(KEXEC, "node03")
     assert record.state is DONE, told(record)
+
+
+def test_only_a_person_goes_on_after_a_failed_trial(site):
+    evaluate(site, "node05", lambda text: text.replace(GATEWAY, "198.51.100.99"))
+    operator, disk = Operator(site), machine(site, "node05").disks[0]
+    begun = site.cli("install", "--kexec", "node05", "--confirm", "node05", "--detach", "--json")
+    failed = json.loads(begun.out)["operation"]
+    (row,) = operator.ended(failed, 4000).nodes
+    assert (row.error, disk.wipes) == ("install-unreachable", 0), row.message
+
+    number = operator.ask(wire.RetryOperation(failed)).operation.number
+    asking = operator.wait(number, "the question", lambda record: bool(record.nodes[0].question), 4000).nodes[0]
+    assert (asking.destroying, disk.wipes) == (("install",), 0)
+    operator.ask(wire.ReleaseOperation(number, "node05", "install"))
+    (row,) = operator.ended(number, 4000).nodes
+    assert (row.state, "failed the trial" in row.message, disk.wipes) == (DONE, True, 1)
 
 
 def test_trial_that_breaks_off_wipes_nothing_without_a_person(site):

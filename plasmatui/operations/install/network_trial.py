@@ -27,7 +27,7 @@ from plasmatui.operations.install.same_address import (
     read_connection,
     why_not_tried,
 )
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
@@ -46,7 +46,7 @@ RETURN_TIMEOUT: Final = 2.0 * DURATION
 STEP: Final = Step(
     "try-network",
     "Try the new system's network in the installer, under a timer that restores the installer's own",
-    "systemd-run in the installer: systemd-networkd with the new system's files",
+    "systemd-run in the installer: systemd-networkd with the new system's files, or its scripts",
     4 * RETURN_TIMEOUT,
     proof="a new SSH login succeeds through that network",
     effect=Effect.HARMLESS,
@@ -57,19 +57,35 @@ _INTACT: Final = "Nothing was wiped. To start the old system, run `reboot` in th
 
 
 class Outcome(msgspec.Struct, frozen=True):
-    """What `STEP` has found. `untried`: why there was no trial. `is_aborted`: one has begun, and proved nothing."""
+    """What `STEP` has found.
+
+    Attributes:
+        untried: why there was no trial. is_aborted: one has begun, and proved nothing.
+        is_overruled: it has failed, and a person has chosen to install.
+    """
 
     untried: str = ""
     is_aborted: bool = False
     silent_resolvers: tuple[str, ...] = ()
+    is_overruled: bool = False
 
     @property
     def warning(self) -> str:
+        if self.is_overruled:
+            return "Its network failed the trial, and a person chose to install it all the same."
         if self.untried:
             return f"Its network was not tried before the wipe, because {self.untried}."
         if self.silent_resolvers:
             return f"These name servers did not answer through its new network: {', '.join(self.silent_resolvers)}."
         return ""
+
+
+class NoLoginError(NodeFailedError):
+    """The trial has run, and has failed. The installer answers again."""
+
+    def __init__(self, node: str, finding: str) -> None:
+        super().__init__(UNREACHABLE, f"{node}: {finding} {_INTACT}")
+        self.finding = finding
 
 
 _UNSUPPORTED: Final = Outcome(untried="the installer does not use systemd-networkd")
@@ -95,7 +111,7 @@ class Trial:
         """
         await self.end()
         try:
-            started = await self._call(network_trial.start_argv(access.units, self.duration))
+            started = await self._call(network_trial.start_argv(network_trial.files_of(access), self.duration))
         except CommandError as error:
             if error.id not in ("ssh-lost", "ssh-timeout"):  # the trial itself may have cut the connection
                 raise
@@ -114,8 +130,8 @@ class Trial:
             )
         if not is_proven:
             difference = network_trial.describe_difference(await self._call(trial_argv("report")))
-            text = f"{self.host.node}: No login got through the new system's network in {self.duration} s."
-            raise NodeFailedError(UNREACHABLE, f"{text} {difference} {_INTACT}")
+            text = f"No login got through the new system's network in {self.duration} s."
+            raise NoLoginError(self.host.node, f"{text} {difference}")
         return Outcome(silent_resolvers=tuple(silent))
 
     async def end(self) -> TrialState:
@@ -187,15 +203,34 @@ async def try_network(work: NodeWork, configuration: Configuration) -> None:
     async def run() -> None:
         connection = await read_connection(work.node, trial.host, work.site)
         reason = why_not_tried(configuration, connection)
-        outcome = await trial.run(configuration.access) if configuration.access and not reason else Outcome(reason)
+        try:
+            outcome = await trial.run(configuration.access) if configuration.access and not reason else Outcome(reason)
+        except NoLoginError as error:
+            outcome = await _overruled(work, error)
         if outcome.untried:
             check_untried(work.node, configuration, connection)
         work.log(outcome.warning or "A new login has succeeded through the new system's network.")
         work.keep(STEP.id, outcome)
 
-    await work.act(STEP.id, run, stop=trial.cancel)
+    def stop() -> None:
+        trial.cancel()
+        work.answer(STOP)
+
+    await work.act(STEP.id, run, stop=stop)
     if (outcome := work.recall(STEP.id, Outcome)) and outcome.is_aborted:  # the plan has promised a trial
         await confirm_wipe(work, f"its new network could not be tried, because {outcome.untried}")
+
+
+async def _overruled(work: NodeWork, error: NoLoginError) -> Outcome:
+    """Let a person go on after a failed trial. Otherwise raise its error."""
+    if work.unattended:
+        way = "If you know that the trial is wrong, run the command without --confirm, and answer its question."
+        raise NodeFailedError(UNREACHABLE, f"{error.message} {way}")
+    try:
+        await confirm_wipe(work, f"{error.finding} If the trial is right, the server will not answer after the wipe")
+    except NodeLeftError:
+        raise error from None
+    return Outcome(is_overruled=True)
 
 
 def add_warning(work: NodeWork) -> None:

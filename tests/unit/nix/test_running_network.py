@@ -240,6 +240,8 @@ GOOD = unit(f"Address={V4}/32", *ON_LINK)
         (ONLY_IPV6, {"units": {"a.network": unit(f"Address={V6}/64", "IPv6AcceptRA=no")}}, "no route back", True),
         (NETWORKS["a VLAN on a bond"][0], {"units": {"a.network": GOOD}}, "VLAN 4000", True),
         (running(bond(address(f"{V4}/32"))), {"units": {"a.network": GOOD}}, "LACP", False),
+        (ROUTED, {"units": {"a.network": f"{GOOD}\nTable=7"}}, "no route back", True),
+        (ROUTED, {"units": {"a.network": f"{GOOD}\nTable=7\n[RoutingPolicyRule]\nTable=7"}}, "", None),
         (ROUTED, {"has_other_manager": True}, "something else than networkd", False),
         (ROUTED, {"units": {"a.network": GOOD}, "sshd": False}, "no sshd", True),
         (ROUTED, {"units": {"a.network": GOOD}, "ports": (2222,)}, "port 22", True),
@@ -282,6 +284,11 @@ def test_dhcp_identity_reaches_networkd_and_a_wrong_one_is_refused(tmp_path):
 BY_NAME = GOOD.replace(f"MACAddress={A}", "Name=eth0")
 
 
+def with_tunnel(peer, network):
+    netdev = f"[NetDev]\nName=wg0\n[WireGuard]\nPrivateKeyFile=/run/key\n[WireGuardPeer]\n{peer}"
+    return {"units": {"a.network": GOOD, "w.netdev": netdev, "w.network": unit(network, match="Name=wg0")}}
+
+
 @pytest.mark.parametrize(
     ("access", "reason"),
     [
@@ -290,7 +297,14 @@ BY_NAME = GOOD.replace(f"MACAddress={A}", "Name=eth0")
         ({"units": {"a.network": GOOD}, "is_scripted": True}, "networkd alone"),
         ({"units": {"a.network": GOOD}, "has_other_manager": True}, "networkd alone"),
         ({"units": {"a.network": GOOD}, "has_routing_daemon": True}, "routing daemon"),
-        ({"units": {"a.network": GOOD, "w.netdev": "[WireGuard]\nPrivateKeyFile=/run/key"}}, "secrets"),
+        ({"units": {"a.network": GOOD}, "is_scripted": True, "scripts": {"eth0": "ip"}}, ""),
+        ({"units": {"a.network": unit("DHCP=yes")}, "is_scripted": True, "scripts": {"eth0": "ip"}}, "dhcpcd"),
+        (with_tunnel("AllowedIPs=0.0.0.0/0", "Address=10.9.0.1/24"), ""),
+        (with_tunnel("AllowedIPs=10.9.0.0/24\nRouteTable=main", "Address=10.9.0.1/24"), ""),
+        (with_tunnel("AllowedIPs=::/0,0.0.0.0/0\nRouteTable=7", "Address=10.9.0.1/24"), "secrets"),
+        (with_tunnel("", "[Route]\nDestination=192.0.2.0/24"), "secrets"),
+        (with_tunnel("", "Address=192.0.2.1/24"), "secrets"),
+        (with_tunnel("", f"Address={V4}/32"), "secrets"),
         ({"units": {"a.network": GOOD, "a.link": f"[Link]\nMACAddress={B}"}}, "changes a MAC address"),
         ({"units": {"a.network": BY_NAME}, "renames": True}, "other names"),
         ({"units": {"a.network": GOOD.replace(V4, "203.0.113.8")}}, "present address"),

@@ -1,0 +1,101 @@
+"""Parse the files of systemd-networkd (systemd.network(5), systemd.netdev(5)), as far as they decide a login's way."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import defaultdict
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from ipaddress import ip_address, ip_interface, ip_network
+from typing import Final
+
+from plasmatui.inventory.interfaces import IpAddress, IpInterface, IpNetwork
+
+TRUE: Final = ("yes", "true", "on", "1")
+ANYWHERE: Final = {4: ip_network("0.0.0.0/0"), 6: ip_network("::/0")}
+_WITH_SECRETS: Final = ("WireGuard", "WireGuardPeer", "MACsecTransmitAssociation", "MACsecReceiveAssociation")
+
+
+@dataclass(frozen=True)
+class Route:
+    to: IpNetwork
+    via: IpAddress | None = None
+    is_on_link: bool = False
+    metric: int = 0
+    is_in_main_table: bool = True
+
+
+@dataclass(frozen=True)
+class Unit:
+    """A unit file. `values`: by section and key. `vlan`, `is_bonded`: what lies between its interface and the NIC."""
+
+    values: dict[tuple[str, str], list[str]]
+    addresses: list[IpInterface] = field(default_factory=list)
+    routes: list[Route] = field(default_factory=list)
+    vlan: int | None = None
+    is_bonded: bool = False
+
+    def words(self, section: str, *keys: str) -> list[str]:
+        return [word for key in keys for value in self.values.get((section, key), ()) for word in value.split()]
+
+    def has_name(self, name: str) -> bool:
+        """Whether a `.network` file matches an interface by this name."""
+        return any(fnmatchcase(name, pattern) for pattern in self.words("Match", "Name"))
+
+    @property
+    def has_secrets(self) -> bool:
+        """Whether a `.netdev` file is that of a tunnel whose keys an installer does not have."""
+        return any("Key" in key and section in _WITH_SECRETS for section, key in self.values)
+
+    @property
+    def peer_routes(self) -> list[IpNetwork]:
+        """Return the networks to which a WireGuard `.netdev` adds routes by itself."""
+        tables = {*self.words("WireGuard", "RouteTable"), *self.words("WireGuardPeer", "RouteTable")}
+        if tables <= {"off", "no", "false"}:
+            return []
+        networks = []
+        for word in " ".join(self.words("WireGuardPeer", "AllowedIPs")).replace(",", " ").split():
+            with contextlib.suppress(ValueError):
+                networks.append(ip_network(word, strict=False))
+        return networks
+
+    def is_automatic(self, version: int) -> bool:
+        """Whether it takes addresses and routes of this IP version from the network."""
+        if {*TRUE, f"ipv{version}"}.intersection(self.words("Network", "DHCP")):
+            return True
+        return version == 6 and all(word in TRUE for word in self.words("Network", "IPv6AcceptRA"))
+
+
+def parse_unit(text: str) -> Unit:
+    """Like networkd, skip the values that are wrong."""
+    sections: list[tuple[str, dict[str, str]]] = [("", {})]
+    values: dict[tuple[str, str], list[str]] = defaultdict(list)
+    for line in map(str.strip, text.splitlines()):
+        key, has_value, value = line.partition("=")
+        if line.startswith("["):
+            sections.append((line.strip("[]"), {}))
+        elif has_value:
+            name, own = sections[-1]
+            own[key.strip()] = value.strip()
+            values[name, key.strip()].append(value.strip())
+    unit = Unit(values)
+    for word in (*unit.words("Network", "Address"), *unit.words("Address", "Address")):
+        with contextlib.suppress(ValueError):
+            unit.addresses.append(ip_interface(word))
+    routes = [own for name, own in sections if name == "Route"]
+    routes += [{"Gateway": word} for word in unit.words("Network", "Gateway")]
+    routes += [{"Destination": own["Peer"]} for name, own in sections if name == "Address" and "Peer" in own]
+    for settings in routes:
+        with contextlib.suppress(ValueError, KeyError):
+            unit.routes.append(_parse_route(settings))
+    return unit
+
+
+def _parse_route(settings: dict[str, str]) -> Route:
+    via = ip_address(settings["Gateway"]) if "Gateway" in settings else None
+    if via is not None and "Destination" not in settings:
+        to = ANYWHERE[via.version]
+    else:
+        to = ip_network(settings["Destination"], strict=False)
+    is_main = settings.get("Table", "main") in ("main", "254")
+    return Route(to, via, settings.get("GatewayOnLink") in TRUE, int(settings.get("Metric", 0)), is_main)
