@@ -49,6 +49,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
         group: the array that it is a member of.
         source: the `Reading.source` that knows it.
         since, read: Unix seconds of the first and the last reading that showed its fault.
+        only_restarts: it is a unit that restarts often, and is not known to have failed.
     """
 
     name: str
@@ -61,6 +62,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
     source: str = ""
     since: float = 0.0
     read: float = 0.0
+    only_restarts: bool = False
 
     @property
     def short_name(self) -> str:

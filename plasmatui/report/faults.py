@@ -96,13 +96,11 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
         return f"{clean_line(name)} {how}{more}"
     if finding.id in _OF_SERVICES and finding.subjects:
         return _service_words(state, finding)
-    if names := [
-        each.part.name
-        for each in faults
-        if each.finding.id == finding.id and each.part and each.part.kind is PartKind.UNIT
-    ]:
-        more = f" +{len(names) - 1}" if names[1:] else ""
-        return f"{clean_line(names[0], 60)} failed{more}"
+    parts = (each.part for each in faults if each.finding.id == finding.id)
+    if of_units := [part for part in parts if part and part.kind is PartKind.UNIT]:
+        how = "restarts" if of_units[0].only_restarts else "failed"
+        more = f" +{len(of_units) - 1}" if of_units[1:] else ""
+        return f"{clean_line(of_units[0].name, 60)} {how}{more}"
     return words_of(finding.id)
 
 

@@ -16,6 +16,8 @@ from plasmatui.operations.members.subject import Subject
 from plasmatui.operations.members.verdict import Sample
 from plasmatui.remote.unit_endings import ENDED_BADLY
 from plasmatui.remote.units import read_units
+from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.standing import standing
 from tests.support import watched
 from tests.support.living import FOREVER, LivingMachine, Run, crash
 from tests.support.stepwork import StepWork, answer, failure_of
@@ -257,7 +259,9 @@ async def test_warning_of_a_unit_that_has_got_worse_needs_one_reading_and_ends_o
     site.rack[NODE].goes_on(Run(3))
     await asyncio.sleep(75)
     assert await findings(site) == WARNING
-    assert "app.service used to run steadily" in site.store.states[NODE].findings[0].evidence[0]
+    state = site.store.states[NODE]
+    assert "app.service used to run steadily" in state.findings[0].evidence[0]
+    assert standing(state, PLAIN, 0.0).word == "app.service restarts"
     await site.restart(rounds=False)
     assert await findings(site) == WARNING
     await live(site, (goes_on(STEADY), 30))

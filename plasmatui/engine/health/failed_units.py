@@ -119,11 +119,13 @@ class UnitHistory:
             is_inherited = name in (known.inherited_units or ())
             is_lasting = name in alerted or (not is_inherited and self._has_lasted(name, now))
             finding = UNIT_FAILED if is_lasting else UNIT_WARNING
-            if name in down or self._restarts[name].crashes >= LOOP_RESTARTS:
+            has_failed = name in down or self._restarts[name].crashes >= LOOP_RESTARTS
+            if has_failed:
                 text = _describe(name, units, is_inherited=is_inherited)
             else:
                 text = f"{name} {_WORSE if name in worse else _NOT_KNOWN}"
-            faults.append(PartFault(finding, Part(name, PartKind.UNIT, label=name.removesuffix(".service")), text))
+            part = Part(name, PartKind.UNIT, label=name.removesuffix(".service"), only_restarts=not has_failed)
+            faults.append(PartFault(finding, part, text))
         unknown = undecided | alerted.intersection(unwell, explained)
         return Reading(UNITS, tuple(faults), frozenset(better - undecided), frozenset(unknown))
 
