@@ -11,6 +11,8 @@ import pytest
 import pytest_asyncio
 
 from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.model.event import LifecycleChanged
+from plasmatui.model.words import Lifecycle
 from plasmatui.operations.members import gate
 from plasmatui.operations.members.subject import Subject
 from plasmatui.operations.members.verdict import Sample
@@ -124,7 +126,11 @@ PAIRS = [
         Story("new failures in a journal of warnings", (ONLY_WARNINGS, 200), starts(crash(20)), True, ALERT),
     ),
     (
-        Story("entries that no boot mounts", (having(fstab=USUAL_FSTAB),), reboots()),
+        Story(
+            "entries that no boot mounts, and a failed systemd-run",
+            (having(fstab=USUAL_FSTAB, failed_units='[{"unit": "run-u7.service"}]'),),
+            reboots(),
+        ),
         Story(
             "entry that every boot must mount",
             (lambda node: node.has_data(PARTITION, "defaults"), boots_with_data(EARLY)),
@@ -199,6 +205,11 @@ PAIRS = [
         Story("pool was imported by hand", (having(units={}, imported={"backup"}),), boots_without_pools),
         Story("pool of the configuration is lost", (1,), boots_without_pools, True, MISSING),
     ),
+    (
+        Story("clean reboot with a journal of warnings", (ONLY_WARNINGS,), reboots()),
+        # Only monitoring asks how the last boot has ended.
+        Story("reset", (having(was_reset=True),), reboots(), finding="restarted"),
+    ),
 ]
 
 
@@ -209,6 +220,7 @@ async def site(tmp_path, monkeypatch):
     monkeypatch.setattr(watched, "Machine", LivingMachine)
     made = watched.Watched(tmp_path, monkeypatch, 1)
     await made.restart(rounds=False)
+    made.store.tell(NODE, "test", LifecycleChanged(Lifecycle.ACTIVE))
     yield made
     made.stop()
 

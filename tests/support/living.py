@@ -11,10 +11,11 @@ from itertools import chain, repeat
 
 from plasmatui.checks.filesystems import EXT4_ARGV
 from plasmatui.model.command import Completed
+from plasmatui.remote.facts import FACTS_ARGV
 from plasmatui.remote.unit_endings import ENDED_BADLY, ENDED_WELL
 from plasmatui.remote.units import units_argv
 from plasmatui.storage import mount_origin
-from tests.support.watched import MOUNTS, Machine
+from tests.support.watched import FACTS, MOUNTS, Machine
 
 FOREVER = float("inf")
 PAUSE = 0.1
@@ -47,6 +48,7 @@ class LivingMachine(Machine):
     def __init__(self, name):
         super().__init__(name)
         self.journal_keeps = (ENDED_WELL, ENDED_BADLY)
+        self.was_reset = False
         self.crypttab = ""
         self.layers = ["disk sdb sata"]
         self.opened_at = 0
@@ -117,6 +119,12 @@ class LivingMachine(Machine):
             return f"{super()._output(argv)}--\n{self.uptime:.6f} 0.00\n"
         if "UNIT=app.service" in argv:
             return self._last_endings(int(re.search(r"--lines=(\d+)", " ".join(argv))[1]))
+        if argv == FACTS_ARGV:
+            return re.sub(r"boot_id:\w{8}", f"boot_id:{self.boots:08}", FACTS)
+        if "PRIORITY=6" in argv:
+            return "Started\n" * (ENDED_WELL in self.journal_keeps)
+        if "UNIT=shutdown.target" in argv:
+            return "System is rebooting.\n" * (ENDED_WELL in self.journal_keeps and not self.was_reset)
         if argv[0] == "lsblk":
             return "".join(f"{line}\n" for line in self.layers)
         if argv[:2] == ("systemctl", "show") and "--" in argv:
