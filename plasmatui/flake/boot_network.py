@@ -107,10 +107,17 @@ def _recover(inventory: Inventory, flake: Path) -> BootNetwork | None:
                     routed.append(found)
                 else:
                     others.append(structs.replace(present or found, cidr=cidr, server=server))
-            elif present and (source := _FIREWALL_SOURCE.search(text)):
-                others.append(structs.replace(present, cidr=IPv4Network(source[1])))
+            elif present and (source := _boot_network_in_firewall(inventory, text)):
+                others.append(structs.replace(present, cidr=source))
     network = mode(routed or others) if routed or others else present
     return network and structs.replace(network, proxy=_was_proxy(inventory, flake, dict(texts)))
+
+
+def _boot_network_in_firewall(inventory: Inventory, configuration: str) -> IPv4Network | None:
+    """Return the first source of a node's firewall, unless isolation has left only another network there."""
+    found = _FIREWALL_SOURCE.search(configuration)
+    others = [network.cidr for name, network in inventory.networks.items() if name != "provisioning"]
+    return IPv4Network(found[1]) if found and IPv4Network(found[1]) not in others else None
 
 
 def _addresses(key: str, unit: str) -> list[IPv4Interface]:

@@ -20,10 +20,20 @@ from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVI
 from plasmatui.inventory.disk_layouts import host_id, layout_of, misfit
 from plasmatui.inventory.interfaces import has_address
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
+from plasmatui.inventory.openings import Opening, Openings
 from plasmatui.model.node import Node
 from plasmatui.nix.disks.disks import LASTING
 from plasmatui.pxe.render.arguments import consoles
-from plasmatui.pxe.render.earlier import DEFAULTS_LINE, SSH_UNLOCK, Kept, defaults_of, find_kept, static_address
+from plasmatui.pxe.render.earlier import (
+    DEFAULTS_LINE,
+    ISOLATION,
+    SSH_UNLOCK,
+    Kept,
+    defaults_of,
+    find_kept,
+    is_isolated,
+    static_address,
+)
 from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
 from plasmatui.pxe.render.ipxe import RESCUE
 from plasmatui.pxe.render.nix import Value, to_nix
@@ -80,18 +90,23 @@ def flake(
         "systems": _systems(inventory, nodes),
         "consoles": {profile: _image_consoles(inventory, profile) for profile in profiles},
     }
+    isolated = is_isolated(inventory, kept)
+    defaults = f"{DEFAULTS_LINE} {ISOLATION}\n" if isolated else ""
     files = {
         "flake.nix": deployed.flake or fill(NIX, "flake.nix.j2", _TEMPLATES, inputs=INPUTS),
         FLEET: fill(NIX, "fleet.nix.j2", _TEMPLATES, header=marked),
-        "inventory.nix": f"{marked}{to_nix(lists)}\n",
+        "inventory.nix": f"{marked}{defaults}{to_nix(lists)}\n",
     }
     # A node that has left the inventory may come back with its disks as they are.
     layouts = dict(deployed.layouts)
+    openings = Openings(inventory, isolated=isolated)
     for node in nodes:
         mark = "" if node.name in installed else PLANNED
         own = installed_layout(node, installed.get(node.name, deployed.layouts.get(folders[node.name], "")))
         layouts[node.name] = own or marked + mark + wanted_layout(inventory, node)
-        configuration = _configuration(inventory, node, layouts[node.name], deployed, kept, known_as=folders[node.name])
+        configuration = _configuration(
+            inventory, node, layouts[node.name], deployed, kept, openings, known_as=folders[node.name]
+        )
         files[f"nodes/{node.name}/configuration.nix"] = configuration
     files |= {f"nodes/{name}/disko.nix": text for name, text in layouts.items()}
     for path in imports_of(*layouts.values()):
@@ -155,7 +170,7 @@ def _has_module(inventory: Inventory, service: str, kept: Kept) -> bool:
 
 
 def _configuration(
-    inventory: Inventory, node: Node, disko: str, deployed: Deployed, kept: Kept, *, known_as: str
+    inventory: Inventory, node: Node, disko: str, deployed: Deployed, kept: Kept, openings: Openings, *, known_as: str
 ) -> str:
     layout = name_of_layout(disko) or layout_of(inventory, node)
     arm = bool(_systems(inventory, (node,)).get(node.name))
@@ -185,7 +200,7 @@ def _configuration(
         defaults=Quoted(" ".join((DEFAULTS_LINE, *defaults))),
         unlock=_unlocks_over_ssh(inventory, node, disko, kept),
         emergency=bool(deployed.password_hash),
-        rules=_rules(inventory, node),
+        rules=_rules(inventory, node, openings),
         syslog=inventory.policy.syslog,
         host_id=deployed.host_id_of(known_as) or host_id(node.name) if layout == "zfs" else "",
         pool_by_partition=not has_disk_ids and not deployed.seeks_pool_by_id(known_as),
@@ -251,21 +266,12 @@ def _service(inventory: Inventory, node: Node, name: str) -> dict[str, Value]:
     return {**found, "settings": settings}
 
 
-def _rules(inventory: Inventory, node: Node) -> tuple[Quoted, ...]:
-    """Return nftables rules that open the node's services to the inventory's networks. DNS is open over UDP and TCP."""
-    ports: set[int] = set()
-    for name in _services(inventory, node):
-        service = inventory.services[name]
-        ports |= {p for p in (service.port, service.raft_port, service.gossip_port, service.health_port) if p}
-    sources = ", ".join(str(network.cidr) for network in inventory.networks.values())
-    if not ports or not sources:
-        return ()
-    rules = [f"ip saddr {{ {sources} }} tcp dport {{ {', '.join(str(port) for port in sorted(ports))} }} accept"]
-    if "flashdns" in _services(inventory, node):
-        rules.append(f"ip saddr {{ {sources} }} udp dport {inventory.services['flashdns'].port} accept")
-    gossip = {s.gossip_port for name in _services(inventory, node) if (s := inventory.services[name]).gossip_port}
-    if gossip:
-        rules.append(
-            f"ip saddr {{ {sources} }} udp dport {{ {', '.join(str(p) for p in sorted(gossip) if p)} }} accept"
-        )
-    return tuple(Quoted(rule) for rule in rules)
+def _rules(inventory: Inventory, node: Node, openings: Openings) -> tuple[Quoted, ...]:
+    """Return the nftables rules that open the node's services."""
+    services = [inventory.services[name] for name in _services(inventory, node)]
+    return tuple(Quoted(_rule(each)) for each in openings.of(services))
+
+
+def _rule(opening: Opening) -> str:
+    sources, ports = (", ".join(map(str, each)) for each in (opening.sources, opening.ports))
+    return f"ip saddr {{ {sources} }} {opening.protocol} dport {ports if opening.is_dns else f'{{ {ports} }}'} accept"

@@ -364,6 +364,8 @@ class RenderChoices:
     boot_script: str = ""
     service_modules: str = ""
     rpm_mirrors: str = ""
+    firewall: str = ""
+    management_hosts: tuple[IPv4Network, ...] = ()
 
 
 @dataclass(frozen=True)

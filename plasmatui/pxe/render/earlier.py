@@ -17,16 +17,18 @@ from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.inventory.disk_layouts import layout_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
+from plasmatui.inventory.openings import Openings
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import Node
 from plasmatui.pxe.addresses import OwnAddress, own_address
 from plasmatui.pxe.render.quoting import GENERATED
 from plasmatui.pxe.render.site import HTTP_PREFIX, SCRIPT, Site
 
-STATIC_ADDRESS, SSH_UNLOCK = "static-address", "ssh-unlock"
+STATIC_ADDRESS, SSH_UNLOCK, ISOLATION = "static-address", "ssh-unlock", "isolation"
 DEFAULTS_LINE: Final = "# plasmatui-defaults:"
-"""Lists in a node's configuration which of these two it has taken on. Its settings cannot show that: a new file has no
-static address either, as long as the node's address is not known."""
+"""Lists in a node's configuration which of these it has taken on. Its settings cannot show that: a new file has no
+static address either, as long as the node's address is not known. Isolation holds for a whole site, so the flake's
+`inventory.nix` lists it too."""
 
 _MODULE_FILE: Final = ("nixos", "pxe-server.nix")
 _DHCP_FILES: Final = ("etc/kea/kea-dhcp4.conf", "etc/dhcp/dhcpd.conf", "etc/dnsmasq.d/pxe.conf")
@@ -49,6 +51,7 @@ class Kept:
         modules: services beside the platform's whose NixOS modules are switched on.
         dhcp_only, console_unlock: nodes without a static address, and without SSH in their initrd.
         without_sudo: nodes whose login has no right to use sudo.
+        open_firewall: the site's nodes open all their ports to all networks, and so do those that are added.
         flakes: the directories in which the flake that is replaced may be, the most likely first.
     """
 
@@ -59,6 +62,7 @@ class Kept:
     console_unlock: frozenset[str] = frozenset()
     flakes: tuple[Path, ...] = ()
     without_sudo: frozenset[str] = frozenset()
+    open_firewall: bool = False
 
 
 @dataclass(frozen=True)
@@ -91,6 +95,7 @@ def find_kept(inventory: Inventory, directories: Collection[Path]) -> Kept:
     places = (inventory.flake_directory, *(each for top in directories for each in (top / "flake", top)))
     return Kept(
         flakes=tuple(filter(None, places)),
+        open_firewall=not choices.firewall and _has_open_firewall(inventory, flakes),
         authoritative=not inventory.pxe.authoritative_given and any(map(_AUTHORITATIVE.search, dhcp)),
         script_file=not choices.boot_script and any(map(_serves_script_file, nginx)),
         modules=frozenset(() if choices.service_modules else modules & inventory.services.keys() - SERVICES.keys()),
@@ -129,8 +134,13 @@ def defaults_of(inventory: Inventory, node: Node, kept: Kept) -> tuple[str, ...]
     taken = {
         STATIC_ADDRESS: inventory.render.address != "dhcp" and node.name not in kept.dhcp_only,
         SSH_UNLOCK: initrd.chosen_unlock(inventory, node) != initrd.ON_CONSOLE and node.name not in kept.console_unlock,
+        ISOLATION: is_isolated(inventory, kept),
     }
     return tuple(name for name, is_taken in taken.items() if is_taken)
+
+
+def is_isolated(inventory: Inventory, kept: Kept) -> bool:
+    return inventory.render.firewall != "open" and not kept.open_firewall
 
 
 def notices(inventory: Inventory, site: Site, kept: Kept) -> Iterator[Notice]:
@@ -152,6 +162,9 @@ def flake_notices(inventory: Inventory, kept: Kept) -> Iterator[Notice]:
     if kept.without_sudo:
         old = f"{inventory.ssh.user} may not use sudo on {fold(kept.without_sudo)}"
         yield Notice(("flake",), old, "ssh.sudo", "true", "it may, which updates need")
+    if kept.open_firewall and _isolation_differs(inventory):
+        old = "the nodes open raft, gossip and their stores to all networks"
+        yield Notice(("flake",), old, "render.firewall", "isolated", "only the cluster and its management hosts get in")
     nodes = inventory.nodes.values()
     if asking := [node.name for node in nodes if node.name in kept.dhcp_only and own_address(inventory, node)]:
         old = f"the address of {fold(asking)} comes only by DHCP"
@@ -179,6 +192,19 @@ def _texts(directories: Iterable[Path], place: str, path: str) -> list[str]:
     """Return the texts of a rendered file, wherever it is found. A site's own file of that name is not replaced."""
     found = (text_of(each) for directory in directories for each in (directory / place / path, directory / path))
     return [text for text in found if GENERATED in text or DEFAULTS_LINE in text]
+
+
+def _has_open_firewall(inventory: Inventory, flakes: Collection[Path]) -> bool:
+    """Whether a flake was generated before, and without isolation. Any of its files may be edited or missing."""
+    paths = ("inventory.nix", "netboot/base.nix", *(f"nodes/{name}/configuration.nix" for name in inventory.nodes))
+    texts = [text for path in paths for text in _texts(flakes, "flake", path)]
+    return bool(texts) and list(_lacking(ISOLATION, texts)) == texts
+
+
+def _isolation_differs(inventory: Inventory) -> bool:
+    names = {name for node in inventory.nodes for name in inventory.profile_of(node).services}
+    services = [service for name, service in inventory.services.items() if name in names]
+    return Openings(inventory, isolated=True).of(services) != Openings(inventory, isolated=False).of(services)
 
 
 def _serves_script_file(text: str) -> bool:

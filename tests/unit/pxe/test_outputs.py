@@ -117,7 +117,7 @@ def test_ports_of_the_inventory_are_used_everywhere(make_inventory: Make) -> Non
     text = node_configs.flake(inventory)["nodes/node01/configuration.nix"]
     assert "port = 4379;" in text
     assert 'chainfire_endpoint = "https://node01.example.com:4379";' in text
-    assert "4379, 4380" in text
+    assert all(re.search(rf"tcp dport \{{[^}}]* {port}\b", text) for port in (4379, 4380))
     assert "localhost" not in text, "no certificate has that name"
 
 
