@@ -1,22 +1,24 @@
 """Runs a user's command on a node in a systemd unit, where no lost connection can end it.
 
-A directory in /run holds the command and its exit status. Making it is the claim to start the command, so that happens
-at most once in a boot. The command is read from a file, because systemd would expand `$` in its own command line.
-Sources: systemd-run(1), systemd.unit(5), systemd.kill(5), journalctl(1).
+A directory in /run holds the command, its output and its exit status. Making it is the claim to start the command, so
+that happens at most once in a boot. `command_scripts.py` has what runs on the node.
+Sources: systemd-run(1), systemd.unit(5), systemd.kill(5).
 """
 
 from __future__ import annotations
 
-import contextlib
+import re
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-import msgspec
-
+from plasmatui.base import sent
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import BOOT_ID
+from plasmatui.remote import command_scripts as scripts
 from plasmatui.remote.batch import Guard, Question, Required, ask_batch, run_batch
+from plasmatui.remote.command_scripts import FIRST_POSITION
+from plasmatui.text import clean_line, decode
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -24,9 +26,12 @@ if TYPE_CHECKING:
 UNIT: Final = "plasmatui-run.service"
 """All commands have this name, so systemd never runs two at once."""
 
+UNITS: Final = "plasmatui-run*"
+"""That unit, and the scope with the command's processes."""
+
 TIMEOUT: Final = 60.0
-MAX_BYTES: Final = 2_000_000
-"""Bytes of the journal that one reading returns. The next reading goes on from there."""
+MAX_LINE: Final = 32_000
+"""Bytes after which a line without an end is passed on."""
 
 _UNIT_STATE: Final = Question(("systemctl", "is-active", UNIT))
 _ENDED: Final = (b"inactive", b"failed", b"unknown")
@@ -35,40 +40,65 @@ _ENDED: Final = (b"inactive", b"failed", b"unknown")
 class State(Enum):
     NOT_STARTED = auto()
     RUNS = auto()
-    """It runs, or more of its output waits to be read."""
+    """It runs, one of its children does, or more of its output waits to be read."""
 
     ENDED = auto()
     LOST = auto()
     """It was started, and has left no exit status: it was killed, or the node has restarted."""
 
 
+class Child(NamedTuple):
+    pid: int
+    name: str
+
+
+@dataclass(frozen=True)
+class Output:
+    """What a command has printed since the last reading.
+
+    Attributes:
+        unfinished: a line that has no end yet, such as a progress bar. The next reading has it again.
+        missed: bytes before `lines` that the node no longer has.
+        position: where the next reading goes on.
+    """
+
+    lines: tuple[str, ...] = ()
+    unfinished: str = ""
+    missed: int = 0
+    position: int = FIRST_POSITION
+
+
 @dataclass(frozen=True)
 class Reading:
-    """`lines`: what the command has printed since the last reading. `cursor`: where the next one goes on."""
+    """`children`: the processes that remain after the command itself has ended with `status`. `is_cut`: the node could
+    not store the end of the output."""
 
     state: State
     status: int = 0
-    lines: tuple[str, ...] = ()
-    cursor: str = ""
+    output: Output = Output()
+    children: tuple[Child, ...] = ()
+    is_cut: bool = False
 
 
-class _Entry(msgspec.Struct):
-    """An entry of `journalctl --output=json`. A message that is not printable text comes as its bytes."""
+def _output_of(printed: bytes, wanted: int, *, is_last: bool) -> Output:
+    """Parse what `scripts.OUTPUT` has printed for the position `wanted`."""
+    head, _, data = printed.partition(b"\n")
+    if not re.fullmatch(rb"\d{1,20}", head):
+        return Output(position=wanted)
+    begin = int(head)
+    if begin > wanted and (rest := data.partition(b"\n")[2]):  # a gap ends in the middle of a line
+        begin, data = begin + len(data) - len(rest), rest
+    unfinished = data.rpartition(b"\n")[2]
+    if is_last or len(unfinished) > MAX_LINE:
+        unfinished = b""
+    whole = data[: len(data) - len(unfinished)]
+    lines = decode(whole).removesuffix("\n").split("\n") if whole else ()
+    return Output(tuple(lines), decode(unfinished), begin - wanted, begin + len(whole))
 
-    cursor: str = msgspec.field(name="__CURSOR")
-    message: str | list[int] | None = msgspec.field(name="MESSAGE", default=None)
 
-    @property
-    def text(self) -> str:
-        return bytes(self.message).decode(errors="replace") if isinstance(self.message, list) else self.message or ""
-
-
-def _entries(output: bytes) -> list[_Entry]:
-    found = []
-    for line in output.splitlines():
-        with contextlib.suppress(msgspec.DecodeError):  # the last line may be cut
-            found.append(msgspec.json.decode(line, type=_Entry))
-    return found
+def _children_of(printed: bytes) -> tuple[Child, ...]:
+    found = re.findall(r"^(\d{1,9}) (.*)$", decode(printed), re.MULTILINE)
+    return tuple(Child(int(pid), clean_line(name, 40)) for pid, name in found)
 
 
 async def require_root(host: Host) -> None:
@@ -93,62 +123,63 @@ class NodeCommand:
     boot_id: str
 
     @property
-    def name(self) -> str:
-        """Its identifier in the node's journal."""
-        return f"plasmatui-run-{self.mark}"
-
-    @property
     def _directory(self) -> str:
-        return f"/run/{self.name}"
+        return f"/run/plasmatui-run-{self.mark}"
 
     async def start(self, host: Host, text: str) -> None:
         """Start it, unless it was started before or the node has restarted. Raises `CommandError`."""
-        command, script, status = (f"{self._directory}/{name}" for name in ("command", "script", "status"))
-        write = ("sh", "-c", 'printf "%s\\n" "$2" >"$1"', "sh")
+        from plasmatui.remote.host import MARK  # monitoring imports this module, and must not load asyncssh with it
+
+        directory = self._directory
+        arrived, supervisor = f"{directory}.command", f"{directory}/supervisor"
         unit = (
-            *(
-                f"--unit={UNIT}",
-                "--collect",
-                "--quiet",
-                "--no-ask-password",
-                f"--property=SyslogIdentifier={self.name}",
-            ),
-            "--property=User=root",  # this sets HOME
+            *(f"--unit={UNIT}", "--collect", "--quiet", "--no-ask-password"),
             "--property=RefuseManualStop=yes",  # needrestart restarts each unit that uses a replaced library
-            "--property=KillMode=process",  # a vendor's tool may leave a child to write the firmware
+            "--property=IgnoreSIGPIPE=no",
         )
+        # On NixOS, a unit's own PATH has none of the system's programs.
+        systemd_run = ("sh", "-c", 'exec systemd-run "--setenv=PATH=$PATH" "$@"', "sh")
         programs = (
             Guard(("grep", "-qx", self.boot_id, BOOT_ID)),
-            Guard(("mkdir", "-m", "700", self._directory)),
-            Required((*write, command, text)),
-            Required((*write, script, f"/bin/sh {command}; echo $? >{status}")),
-            # On NixOS, a unit's own PATH has none of the system's programs.
-            Required(("sh", "-c", 'exec systemd-run "--setenv=PATH=$PATH" "$@"', "sh", *unit, "/bin/sh", script)),
+            Guard(("mkdir", "-m", "700", directory)),
+            Required(("mv", arrived, f"{directory}/command")),
+            Required(("sh", "-c", 'printf %s "$2" >"$1"', "sh", supervisor, scripts.SUPERVISOR)),
+            Required(("/bin/sh", "-c", scripts.SAVE_LOGIN, "save-login", directory, MARK)),
+            Required((*systemd_run, *unit, "/bin/sh", supervisor, "supervise")),
         )
-        await run_batch(host, programs, limit=TIMEOUT)
+        sent.note(("systemd-run", f"--unit={UNIT}", "/bin/sh", "-c", text), host=host.node)
+        with sent.listening(None):
+            # As an argument, the text would grow fivefold with each level of quotes.
+            await host.put(f"{text}\n".encode(), arrived, mode=0o600, limit=TIMEOUT)
+            await run_batch(host, programs, limit=TIMEOUT)
 
-    async def read(self, host: Host, cursor: str = "") -> Reading:
+    async def read(self, host: Host, position: int = FIRST_POSITION) -> Reading:
         """Raises `CommandError`."""
-        options = ["--output=json", "--output-fields=MESSAGE", "--all", "--quiet", f"--identifier={self.name}"]
-        if cursor:
-            options.append(f"--after-cursor={cursor}")
+        directory = self._directory
+        exists = ("sh", "-c", 'test -e "$1" && echo yes || echo no', "sh")
         programs = (
             Question(("cat", BOOT_ID)),
-            Question(("sh", "-c", 'test -d "$1" && echo yes || echo no', "sh", self._directory)),
-            _UNIT_STATE,  # before the status, which is written before the unit ends
-            ("cat", f"{self._directory}/status"),
-            ("sh", "-c", f'journalctl --sync; journalctl "$@" | head -c {MAX_BYTES}', "sh", *options),
+            Question((*exists, directory)),
+            _UNIT_STATE,  # before the rest, which is complete when the unit ends
+            ("cat", f"{directory}/status"),
+            ("sh", "-c", scripts.CHILDREN, "command-children", directory, UNIT),
+            ("sh", "-c", scripts.OUTPUT, "command-output", directory, str(position)),
+            Question((*exists, f"{directory}/cut")),
         )
-        boot, claim, unit, status, journal = await ask_batch(host, programs, limit=TIMEOUT)
-        entries = _entries(journal.out)
-        lines = tuple(entry.text for entry in entries)
-        cursor = entries[-1].cursor if entries else cursor
+        boot, claim, unit, status, processes, printed, cut = await ask_batch(host, programs, limit=TIMEOUT)
         is_same_boot = boot.out.strip() == self.boot_id.encode()
         if is_same_boot and claim.out.strip() == b"no":
             return Reading(State.NOT_STARTED)
-        if len(journal.out) >= MAX_BYTES and entries:
-            return Reading(State.RUNS, 0, lines, cursor)
-        if status.out.strip().isdigit():
-            return Reading(State.ENDED, int(status.out), lines, cursor)
-        runs = is_same_boot and unit.out.strip() not in _ENDED
-        return Reading(State.RUNS if runs else State.LOST, 0, lines, cursor)
+        children = _children_of(processes.out)
+        has_status = status.out.strip().isdigit()
+        is_active = is_same_boot and unit.out.strip() not in _ENDED
+        if is_active or children or len(printed.out) >= scripts.MAX_BYTES:
+            state = State.RUNS
+        else:
+            state = State.ENDED if has_status else State.LOST
+        output = _output_of(printed.out, position, is_last=state is not State.RUNS)
+        return Reading(state, int(status.out) if has_status else 0, output, children, cut.out.strip() == b"yes")
+
+    async def release(self, host: Host) -> None:
+        """Let the command count as ended although its children run on. Raises `CommandError`."""
+        await ask_batch(host, (Required(("touch", f"{self._directory}/released")),), limit=TIMEOUT)

@@ -15,15 +15,16 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.rolling import LeftOutError
 from plasmatui.operations.update import restart, run_command
 from plasmatui.operations.update.reboot_need import RebootNeed
-from plasmatui.remote import node_command
-from plasmatui.remote.node_command import NodeCommand, Reading, State
+from plasmatui.remote import command_scripts, node_command
+from plasmatui.remote.node_command import Child, NodeCommand, Output, Reading, State
 from tests.support.stepwork import StepWork, answer, failure_of
 
 YES, NO, UNKNOWN = (RebootNeed(each, "a reason") for each in (Reboot.YES, Reboot.NO, Reboot.UNKNOWN))
 PLAIN, IF_NEEDED = RebootOrder(), RebootOrder(if_needed=True)
 RUN, BOTH = RebootOrder(run="flash", run_timeout=10), RebootOrder(run="flash", if_needed=True)
 NIXOS = SystemFacts(1.0, SystemKind.NIXOS, running="a", booted="a", next="a", base="a")
-RUNS, ENDED = Reading(State.RUNS, lines=("writing",)), Reading(State.ENDED)
+RUNS, ENDED = Reading(State.RUNS, output=Output(("writing",))), Reading(State.ENDED)
+CHILD = Reading(State.RUNS, children=(Child(7, "flash"),))
 
 
 @pytest.fixture
@@ -33,7 +34,7 @@ def work(monkeypatch):
     answer(monkeypatch, restart, observe_system=NIXOS, remember_health=NodeHealth(), read_boot_id="first")
     answer(monkeypatch, restart, wait_healthy="well", ailments=(), read_changes=(), ask_reboot_need=NO)
     answer(monkeypatch, run_command, require_no_command=None, read_boot_id="first", system=None)
-    answer(monkeypatch, NodeCommand, start=None, read=ENDED)
+    answer(monkeypatch, NodeCommand, start=None, read=ENDED, release=None)
     monkeypatch.setattr(restart, "with_turns", AsyncMock(side_effect=lambda order, plans, _: (order, plans)))
     made = StepWork()
     made.site.hosts().system().check_sudo = AsyncMock()
@@ -163,6 +164,9 @@ async def test_only_a_plain_reboot_may_do_without_sudo(work, order, id_, is_opti
         ([RUNS] * 15 + [ENDED], False, ["wait"], None),
         ([RUNS] * 15 + [ENDED], False, ["stop"], "run-unfinished"),
         ([RUNS, RUNS, ENDED], True, ["wait"], None),
+        ([CHILD, CHILD, ENDED], False, [], None),
+        ([CHILD], False, ["wait", "stop"], "run-unfinished"),
+        ([CHILD], True, ["stop"], "run-unfinished"),
     ],
 )
 async def test_person_decides_about_a_late_or_lost_command(work, monkeypatch, readings, is_cancelled, answers, id_):
@@ -189,26 +193,50 @@ async def test_command_may_have_started_only_if_the_connection_was_lost(work, mo
         await run_command.run_command(work, RUN)
 
 
-ENTRY = '{"__CURSOR": "c2", "MESSAGE": "writing"}\n'
+async def test_failure_shows_the_true_last_lines_and_marks_each_gap(work, monkeypatch):
+    last = Reading(State.ENDED, 1, Output(("10%\r90%\r", "", "cause"), missed=5), is_cut=True)
+    answer(monkeypatch, NodeCommand, read=[RUNS, last])
+    error = await failure_of(restart.restart(work, RUN))
+    assert [line[:11] for line in error.evidence] == ["writing", "... 5 bytes", "90%", "cause", "... the res"]
+
+
+async def reading_of(monkeypatch, boot="first", claim="yes", unit="inactive", status="0", children="", output=""):
+    printed = (boot, claim, unit, status, children, output, "no")
+    answer(monkeypatch, node_command, ask_batch=tuple(Completed(0, each.encode()) for each in printed))
+    return await NodeCommand("mark", "first").read(None, 100)
 
 
 @pytest.mark.parametrize(
-    ("outputs", "state"),
+    ("seen", "state"),
     [
-        (("first", "no", "inactive", "", ""), State.NOT_STARTED),
-        (("second", "no", "active", "", ""), State.LOST),
-        (("first", "yes", "inactive", "", ""), State.LOST),
-        (("first", "yes", "active", "", ""), State.RUNS),
-        (("first", "yes", "inactive", "0", ENTRY), State.ENDED),
-        (("first", "yes", "inactive", "0", ENTRY * 3), State.RUNS),
-        (("first", "yes", "inactive", "0", "x" * 100), State.ENDED),
+        ({}, State.ENDED),
+        ({"claim": "no", "status": ""}, State.NOT_STARTED),
+        ({"boot": "second", "claim": "no", "unit": "active", "status": ""}, State.LOST),
+        ({"status": "\n"}, State.LOST),
+        ({"unit": "active", "status": "\n"}, State.RUNS),
+        ({"unit": "active"}, State.RUNS),
+        ({"children": "7 flash\n"}, State.RUNS),
+        ({"output": "100\n" + "x" * 100}, State.RUNS),
     ],
 )
-async def test_state_of_a_command_follows_from_its_boot_claim_unit_and_status(monkeypatch, outputs, state):
-    monkeypatch.setattr(node_command, "MAX_BYTES", 100)
-    answer(monkeypatch, node_command, ask_batch=tuple(Completed(0, each.encode()) for each in outputs))
-    assert (await NodeCommand("mark", "first").read(None, "c1")).state is state
-    assert "--after-cursor=c1" in node_command.ask_batch.call_args.args[1][-1]
+async def test_state_of_a_command_follows_from_its_boot_claim_unit_status_and_children(monkeypatch, seen, state):
+    monkeypatch.setattr(command_scripts, "MAX_BYTES", 100)
+    assert (await reading_of(monkeypatch, **seen)).state is state
+
+
+@pytest.mark.parametrize(
+    ("unit", "printed", "expected"),
+    [
+        ("active", "", Output(position=100)),
+        ("active", "100\na\nb", Output(("a",), "b", 0, 102)),
+        ("inactive", "100\na\nb", Output(("a", "b"), "", 0, 103)),
+        ("active", "200\nalf\nwhole\n", Output(("whole",), "", 104, 210)),
+        ("active", "100\n123456789", Output(("123456789",), "", 0, 109)),
+    ],
+)
+async def test_reading_goes_on_after_the_last_whole_line(monkeypatch, unit, printed, expected):
+    monkeypatch.setattr(node_command, "MAX_LINE", 8)
+    assert (await reading_of(monkeypatch, unit=unit, output=printed)).output == expected
 
 
 async def test_command_needs_root(monkeypatch):

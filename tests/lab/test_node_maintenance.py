@@ -33,3 +33,45 @@ def test_command_runs_once_whatever_happens_to_the_engine_and_only_then_the_node
     assert container.order(*REBOOT, 'test "$HOME" = /root') == 0
     assert ("not rebooted" in container.output, container.boot_id()) == (True, boot)
     assert container.is_healthy()
+
+
+def log_of(container, number):
+    printed = container.lab.run("plasmatui", "ops", "log", str(number), "node01").stdout
+    return [line.partition("  ")[2] for line in printed.splitlines()]
+
+
+def test_command_finds_what_a_login_finds_and_its_last_lines_are_true(container):
+    container.ssh("echo 'NIX_PATH=a=b c' >>/etc/environment; systemctl stop systemd-journald*")
+    container.plasmatui("engine", "stop")  # the next engine logs in anew
+    seen = "echo $NIX_PATH $HOME $PWD $(umask); grep SigIgn /proc/self/status; echo last >/dev/stderr"
+    assert container.order(*REBOOT, f"{seen}; : " + "'" * 7000) == 0
+    expected = container.ssh(f"exec 2>&1; {seen}").expandtabs().splitlines()
+    assert (expected[0].startswith("a=b c /root"), log_of(container, 1)[:3]) == (True, expected)
+
+    assert container.order(*REBOOT, "seq 200000; printf cause; exit 1") == 1
+    assert [line for line in log_of(container, 2) if line.isdigit()] == [str(each) for each in range(1, 200001)]
+    assert container.json("ops", "show", "2")["operation"]["nodes"]["node01"]["evidence"][-2:] == ["200000", "cause"]
+
+    flood = "yes | head -c 300000000; du -sk /run/plasmatui-run-*/ | sort -n | tail -n 1; exit 1"
+    assert container.order(*REBOOT, flood) == 1
+    kilobytes = container.json("ops", "show", "3")["operation"]["nodes"]["node01"]["evidence"][-1].split()[0]
+    assert int(kilobytes) < 6000
+    assert any(line.endswith("bytes of output are omitted here") for line in log_of(container, 3))
+
+
+def test_command_has_ended_when_its_children_have(container):
+    def question():
+        return container.json("ops", "show", "2")["operation"]["nodes"]["node01"]["question"]
+
+    boot = container.boot_id()
+    flash = "setsid sh -c 'sleep 5; touch /var/flashed /run/reboot-required' >/dev/null 2>&1 &"
+    assert container.order(*REBOOT, f"systemd-run --unit=daemon sleep 900; {flash}") == 0
+    assert (container.succeeds("test -e /var/flashed"), container.boot_id() != boot) == (True, True)
+
+    talker = "while echo more; do sleep 1; touch /run/alive; done & echo $! >/run/child"
+    assert container.order(*REBOOT, talker, "--run-timeout", "10", "--detach") == 0
+    container.lab.wait_for(question, "the question")
+    assert f"(PID {container.ssh('cat /run/child')})" in question()
+    assert container.plasmatui("ops", "release", "2", "node01", "done") == 0
+    assert container.plasmatui("ops", "follow", "2") == 0
+    assert container.order(*REBOOT, "rm /run/alive; until test -e /run/alive; do sleep 1; done") == 0

@@ -339,6 +339,17 @@ def test_cancel_interrupts_no_command_and_no_later_operation_does(rack):
     assert not operator.states()["node04"].may_write_firmware
 
 
+def test_children_are_named_and_waited_for_until_a_person_says_otherwise(rack):
+    operator = Operator(rack)
+    assert operator.run(order(f"{{ sleep 200; {COUNT}; }} &"), "node05").state is DONE
+    assert (rebooted(rack), runs(rack, "node05")) == (["node05"], 1)
+    number = started(rack, "sleep 90000 &", "node04", run_timeout=10)
+    row = held(rack, number)
+    assert ("sleep (PID" in row.question, row.answers, rebooted(rack)) == (True, ("wait", "done", "stop"), ["node05"])
+    rack.cli("ops", "release", str(number), "node04", "done")
+    assert (operator.ended(number).state, rebooted(rack)) == (DONE, ["node04", "node05"])
+
+
 @pytest.mark.many
 def test_command_whose_node_restarts_is_not_repeated(rack):
     number = started(rack, f"{COUNT}; sleep 20; reboot; sleep 100", "node04")

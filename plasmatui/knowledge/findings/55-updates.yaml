@@ -56,7 +56,8 @@ findings:
     fails_again: true
     cause: The command of `reboot --run` was not seen to end, and may still run. The node stays out of service.
     remedy: >-
-      Run `plasmatui ssh NODE -- systemctl status plasmatui-run`. Do not cut the power while firmware may be written.
+      Run `plasmatui ssh NODE -- systemctl status 'plasmatui-run*'`. Do not cut the power while firmware may be
+      written.
     seen: A person answers `stop` after the time limit, after a cancel, or when the command has left no exit status.
     example:
       - 'node04: the command was left to itself, and may still run, so the node was not rebooted'

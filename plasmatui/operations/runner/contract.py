@@ -13,6 +13,7 @@ from typing import Final, cast
 import msgspec
 
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.journal.released_steps import command_as_released
 from plasmatui.model.identity import FINDING, NEW_HARDWARE
 from plasmatui.model.node import NodeLock, NodeState
 from plasmatui.model.operation import Basis, NodePlan, NodeRecord, Order, RecoverOrder, ServiceHistory, Step, StepRecord
@@ -190,7 +191,11 @@ class Contract:
         return Basis(
             entry=_digest(_entry((site.latest or site.inventory)(), node)),
             commands=_digest(
-                [(step.id, step.command) for step in self.steps_of(node) if step.effect is not Effect.QUEUES]
+                [
+                    (step.id, command_as_released(step.command))
+                    for step in self.steps_of(node)
+                    if step.effect is not Effect.QUEUES
+                ]
             ),
             answers=_answers((site.latest or site.inventory)(), node) if self._destroys(node) else "",
             data=_digest(site.memory.get(WIPED + node)) if self._destroys(node) else "",

@@ -5,14 +5,15 @@ from __future__ import annotations
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.node_command import UNIT, is_any_running
+from plasmatui.remote.node_command import UNITS, is_any_running
 
 
 async def require_no_command(work: NodeWork) -> None:
     """Ask the node, and raise `NodeFailedError` while a command runs."""
     if await is_any_running(system(work)):
-        text = f"{work.node}: the command of an earlier `reboot --run` still runs, and is never interrupted"
-        raise NodeFailedError("refused", f"{text}. See `plasmatui ssh {work.node} -- systemctl status {UNIT}`.")
+        text = f"{work.node}: the command of an earlier `reboot --run`, or a child of it, still runs"
+        look = f"plasmatui ssh {work.node} -- systemctl status '{UNITS}'"
+        raise NodeFailedError("refused", f"{text}. It is never interrupted. See `{look}`.")
 
 
 async def require_command_ended(work: NodeWork) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections import deque
 from typing import Final
@@ -19,13 +20,16 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT
 from plasmatui.operations.update.reboots import read_boot_id
 from plasmatui.remote.answers import until_answered
-from plasmatui.remote.node_command import UNIT, NodeCommand, Reading, State
+from plasmatui.remote.node_command import UNIT, Child, NodeCommand, Output, Reading, State
 from plasmatui.text import clean_line
 
 START: Final = "start-command"
 WAIT: Final = "wait"
 INTERVAL: Final = 1.0
 MAX_INTERVAL: Final = 5.0
+LINES_AT_ONCE: Final = 2000
+"""Lines that are logged before the engine's other work gets its turn."""
+NAMED_CHILDREN: Final = 5
 
 _LEAVE: Final = {STOP: "leave the node out of service, without a reboot"}
 
@@ -52,8 +56,8 @@ def command_steps(order: RebootOrder, node: str) -> tuple[Step, ...]:
         ),
         Step(
             "wait-command",
-            f"Wait for the command. After {units.duration(order.run_timeout)}, a person is asked",
-            f"{ssh}journalctl --identifier=plasmatui-run-MARK",
+            f"Wait for the command and its children. After {units.duration(order.run_timeout)}, a person is asked",
+            f"{ssh}cat /run/plasmatui-run-MARK/output.*",
             order.run_timeout + LIMIT,
         ),
     )
@@ -91,15 +95,27 @@ async def _read_boot(work: NodeWork) -> str:
     return await read_boot_id(work)
 
 
+def _as_last_drawn(line: str) -> str:
+    """A progress bar overwrites itself after each carriage return."""
+    return clean_line(line.rstrip("\r").rpartition("\r")[2])
+
+
+def _named(children: tuple[Child, ...]) -> str:
+    names = ", ".join(f"{each.name} (PID {each.pid})" for each in children[:NAMED_CHILDREN])
+    return f"{names} and others" if len(children) > NAMED_CHILDREN else names
+
+
 class _Follower:
-    """Logs a command's output until it has ended, and holds the node whenever a person must decide."""
+    """Logs a command's output until it and its children have ended, and holds the node when a person must decide."""
 
     def __init__(self, work: NodeWork, command: NodeCommand, timeout: int) -> None:
         self._work = work
         self._command = command
         self._timeout = timeout
         self._last_lines: deque[str] = deque(maxlen=EVIDENCE)
-        self._cursor = ""
+        self._position = Output().position
+        self._children: tuple[Child, ...] = ()
+        self._is_released = False
         self._has_asked_after_cancel = False
         has_run = min(max(0.0, time.time() - work.history.begun(START)), timeout)  # before the engine restarted
         self._deadline = time.monotonic() + timeout - has_run
@@ -107,7 +123,7 @@ class _Follower:
     async def follow(self) -> str:
         work = self._work
         if work.history.was_begun("wait-command"):
-            work.log("The engine has restarted. The command is not repeated; its output follows from the beginning.")
+            work.log("The engine has restarted. The command is not repeated; its output is read again.")
         with work.unlimited():
             if work.recall(START, bool):
                 await self._hold("The node was held when the engine stopped.")
@@ -117,7 +133,7 @@ class _Follower:
                     return await self._ask_about_outcome()
                 if reading.state is State.NOT_STARTED:
                     raise NodeFailedError(RUN_FAILED, f"{work.node}: the command could not be started, and has not run")
-                if reading.status != 0:
+                if reading.state is State.ENDED and reading.status != 0:
                     text = f"{work.node}: the command ended with status {reading.status}, so the node was not rebooted"
                     raise NodeFailedError(RUN_FAILED, text, tuple(self._last_lines))
                 if work.is_cancelled and not self._has_asked_after_cancel:
@@ -126,33 +142,64 @@ class _Follower:
                     break
                 elif time.monotonic() >= self._deadline:
                     await self._hold(f"The command was not seen to end within {units.duration(self._timeout)}.")
-                poll.interval = INTERVAL if reading.lines else min(MAX_INTERVAL, INTERVAL + poll.elapsed / 10)
+                poll.interval = INTERVAL if reading.output.lines else min(MAX_INTERVAL, INTERVAL + poll.elapsed / 10)
         return "it ended with status 0"
 
     async def _read(self) -> Reading:
         """A command may restart sshd or the network. While the node does not answer, it is taken to run on."""
         work = self._work
         try:
-            reading = await self._command.read(system(work), self._cursor)
+            if self._is_released and self._children:
+                await self._command.release(system(work))
+            reading = await self._command.read(system(work), self._position)
         except CommandError as error:
             work.progress(f"{error.message}; the command is left to run")
             return Reading(State.RUNS)
-        self._cursor = reading.cursor
-        lines = [clean_line(line.rstrip("\r").rpartition("\r")[2]) for line in reading.lines]
-        if lines:
-            work.log("\n".join(lines))
-        self._last_lines.extend(filter(None, lines))
-        work.progress(self._last_lines[-1] if self._last_lines else "it has printed nothing yet")
+        await self._log(reading)
+        if reading.children and not self._children:
+            work.log(
+                f"The command has ended with status {reading.status}. Its children run on: {_named(reading.children)}"
+            )
+        self._children = reading.children
+        work.progress(self._progress(reading))
         return reading
+
+    async def _log(self, reading: Reading) -> None:
+        output = reading.output
+        self._position = output.position
+        if output.missed:
+            self._log_gap(f"{output.missed} bytes of output are omitted here")
+        for first in range(0, len(output.lines), LINES_AT_ONCE):
+            lines = [_as_last_drawn(line) for line in output.lines[first : first + LINES_AT_ONCE]]
+            self._work.log("\n".join(lines))
+            self._last_lines.extend(filter(None, lines))
+            await asyncio.sleep(0)
+        if reading.is_cut and reading.state is not State.RUNS:
+            self._log_gap("the rest of the output is omitted, because it could not be written to /run")
+
+    def _log_gap(self, text: str) -> None:
+        self._work.log(f"... {text}")
+        self._last_lines.append(f"... {text}")
+
+    def _progress(self, reading: Reading) -> str:
+        if reading.children:
+            return f"waits for the command's children: {_named(reading.children)}"
+        last_line = self._last_lines[-1] if self._last_lines else "it has printed nothing yet"
+        return _as_last_drawn(reading.output.unfinished) or last_line
 
     async def _hold(self, why: str) -> None:
         work = self._work
         work.keep(START, True)  # a restarted engine must not go on without the answer
-        answers = {WAIT: "wait for the command's end, and then finish this node", **_LEAVE}
-        answer = await work.ask(f"{work.node}: {why} It may be writing firmware", answers)
+        danger = "It may be writing firmware"
+        answers = {WAIT: "wait for the command's end, and then finish this node"}
+        if self._children:
+            danger = f"Its children still run, and may be writing firmware: {_named(self._children)}"
+            answers[DONE] = "go on although a reboot kills them"
+        answer = await work.ask(f"{work.node}: {why} {danger}", answers | _LEAVE)
         work.keep(START, False)
         if answer == STOP:
             raise self._left("the command was left to itself, and may still run")
+        self._is_released = answer == DONE
         self._has_asked_after_cancel = work.is_cancelled
         self._deadline = time.monotonic() + self._timeout
 

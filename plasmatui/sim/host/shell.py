@@ -94,6 +94,8 @@ class Shell:
         self._over = over
         self._find = find
         self._user = user
+        self.jobs: list[tuple[str, asyncio.Task[int]]] = []
+        """What it has started in the background, each with the name of its program."""
         self._at_exit = ""
         self._parameters: list[str] = []
         self._left: int | None = None
@@ -141,7 +143,8 @@ class Shell:
             if (pipeline.when == "and" and code) or (pipeline.when == "or" and not code):
                 continue
             if pipeline.background:
-                self._host.spawn(self._pipeline(pipeline, no_input, _drop, _drop), "background")
+                job = self._host.spawn(self._pipeline(pipeline, no_input, _drop, _drop), "background")
+                self.jobs.append((_keyword([pipeline]) or "sh", job))
                 code = 0
             else:
                 code = await self._pipeline(pipeline, read, write, complain)

@@ -297,8 +297,7 @@ async def systemd_run(call: Call, run: Callable[[Call], Awaitable[int]]) -> int:
             units.remove(timer.name)
             if not await _prepared(call, unit, argv, options.each("p"), run):
                 return 0
-        properties = dict(part.partition("=")[::2] for part in options.each("p"))
-        inner = _inner(call, name, argv, piped=piped, identifier=properties.get("SyslogIdentifier"))
+        inner = _inner(call, name, argv, piped=piped)
         given_environ = dict(each.partition("=")[::2] for each in (*options.each("E"), *options.each("setenv")))
         code = await run(replace(inner, environ={**inner.environ, **given_environ}))
         _ended(call, name, code, keep=(oneshot and stays) or (code != 0 and "G" not in options))
@@ -349,10 +348,10 @@ def _begin(call: Call, name: str, argv: list[str]) -> None:
     call.host.units.set_state(name, UnitState.ACTIVATING)
 
 
-def _inner(call: Call, name: str, argv: list[str], *, piped: bool, identifier: str | None = None) -> Call:
+def _inner(call: Call, name: str, argv: list[str], *, piped: bool) -> Call:
     if piped:
         return call.with_argv(argv)
-    log = _LineWriter(lambda text: call.host.units.log(name, text, identifier=identifier))
+    log = _LineWriter(lambda text: call.host.units.log(name, text))
     never = asyncio.Event()
     return Call(call.host, argv, no_input, log.write, log.write, never, "root", call.environ)
 

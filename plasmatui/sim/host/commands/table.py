@@ -21,6 +21,7 @@ from plasmatui.sim.host.commands import (
     locks,
     network,
     nixos,
+    node_command,
     smartctl,
     systemd,
 )
@@ -100,6 +101,8 @@ async def _shell(call: Call) -> int:
     if arguments[:1] in (["-c"], ["-lc"], ["-ec"]):
         script = arguments[1] if len(arguments) > 1 else ""
         shell.set_parameters(arguments[2] if len(arguments) > 2 else "sh", arguments[3:])
+        if arguments[2:3] and arguments[2] in node_command.SCRIPTS:
+            return node_command.SCRIPTS[arguments[2]](call, arguments[3:])
         if _ENDS_BY_MARK in script:
             return await _end_marked(call, arguments[3:])
         if hardware.FROM_SYS in script:
@@ -112,6 +115,8 @@ async def _shell(call: Call) -> int:
         return await erase.run_script(call, call.arguments[1:])
     elif arguments[:1] == ["network-trial"]:
         return await network.run_trial(call, arguments[1:])
+    elif arguments[1:] == ["supervise"]:
+        return await node_command.supervise(call, shell, posixpath.dirname(arguments[0]))
     elif arguments:
         script = call.files.read(arguments[0]).decode(errors="replace")
     else:

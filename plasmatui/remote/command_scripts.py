@@ -1,0 +1,120 @@
+"""The shell scripts with which `node_command.py` runs a command and reads its state. They need only POSIX and systemd.
+
+The command's directory has these files:
+
+    command      its text                   environment, directory   those of the login that has started it
+    status       its exit status            released                 a person has said not to wait for its children
+    output.N     a part of its output, which begins at the position N. Only the last two parts are kept.
+    cut          output could not be stored
+    script       only if 0.10.0 has started the command. Its output is then in the journal.
+
+Sources: systemd-run(1), systemd.scope(5), cgroups(7), dd(1p).
+"""
+
+from typing import Final
+
+FIRST_POSITION: Final = 10**15
+"""The position of the first byte. All positions have equally many digits, so that a shell sorts the parts."""
+
+PART_SIZE: Final = 2_000_000
+"""Bytes after which the next part begins. A part exceeds this by at most 512 KiB, and /run is in memory."""
+
+AFTER_GAP: Final = 64_000
+"""Bytes that a reading returns if it has missed output. So endless output costs the engine little."""
+
+MAX_BYTES: Final = 3 * PART_SIZE
+"""Bytes that one reading returns at most, which is more than the two parts have."""
+
+SAVE_LOGIN: Final = """
+unset "$2"; { export -p; echo "umask $(umask)"; } >"$1/environment" && pwd >"$1/directory"
+"""
+"""Arguments: the directory, and a variable that the command must not inherit."""
+
+SUPERVISOR: Final = f"""
+cd "${{0%/*}}" || exit
+name=${{PWD##*/}}
+
+in_scope() {{
+    scope=$1; shift
+    setsid systemd-run --scope --collect --quiet --no-ask-password --unit="$scope.scope" "$@"
+}}
+
+supervise() {{
+    rm -f ../plasmatui-run-*/output.*
+    echo >status  # reserves its space, in case the command fills /run
+    mkfifo pipe || exit
+    {{ in_scope "$name-output" /bin/sh "$0" collect || discard; }} <pipe &
+    collector=$!
+    in_scope "$name" env -i /bin/sh "$0" run >pipe 2>&1
+    echo $? 1<>status
+    while [ ! -e released ] && grep -qsF "/$name.scope" /proc/[0-9]*/cgroup; do sleep 1; done
+    # The rest of the output takes a moment. A daemon may keep the pipe open for ever.
+    tries=50
+    while [ ! -e released ] && [ $((tries -= 1)) -gt 0 ] && kill -0 $collector 2>/dev/null; do sleep 0.1; done
+}}
+
+collect() {{
+    position={FIRST_POSITION} former=none size=0
+    while dd bs=65536 count=8 >>"output.$position" 2>/dev/null; do
+        before=$size
+        size=$(wc -c <"output.$position") || break
+        [ "$size" -gt "$before" ] || return 0
+        if [ "$size" -ge {PART_SIZE} ]; then
+            rm -f "output.$former"
+            former=$position position=$((position + size)) size=0
+        fi
+    done
+    discard
+}}
+
+discard() {{  # a pipe without a reader would kill the command
+    touch cut
+    cat >/dev/null
+}}
+
+run() {{
+    set -- "$PWD"
+    command . ./environment
+    cd "$(cat directory)" || cd /
+    exec /bin/sh "$1/command"
+}}
+
+"$1"
+"""
+"""Stored in the directory, and started with the argument `supervise` as the main process of the unit, which therefore
+is active until the command and all its children have ended.
+
+The command has a scope of its own, from which no child can escape by forking. It writes into a pipe as under sshd, so
+it can open /dev/stderr. Its own session keeps a `kill 0` away from this script. The collector has a scope too, because
+systemd cannot start the unit again while a process remains in it."""
+
+CHILDREN: Final = """
+cd "$1" 2>/dev/null && grep -qs '[0-9]' status && [ ! -e released ] || exit 0
+if [ -e script ]; then group=$2; else group=${1##*/}.scope; fi
+grep -lsF "/$group" /proc/[0-9]*/cgroup | head -n 100 | while IFS=/ read -r _ _ pid _; do
+    name=$(cat "/proc/$pid/comm" 2>/dev/null) && echo "$pid $name"
+done
+exit 0
+"""
+"""Prints `PID NAME` for each process that the command has left behind. Arguments: the directory, and the unit."""
+
+OUTPUT: Final = f"""
+cd "$1" 2>/dev/null || exit 0
+position=$2
+if [ -e script ]; then
+    journalctl --sync
+    echo "$position"
+    journalctl --output=cat --all --quiet --identifier="${{1##*/}}" |
+        tail -c +$((position - {FIRST_POSITION} + 1)) | head -c {MAX_BYTES}
+    exit 0
+fi
+# The collector may remove a part at any time, so both are opened first.
+set -- output.*
+command exec 3<"$1" 4<"${{2:-/dev/null}}" || exit 0
+begin=${{1#output.}}
+end=$((begin + $(wc -c </dev/fd/3) + $(wc -c </dev/fd/4)))
+[ "$position" -ge "$begin" ] || position=$((end - {AFTER_GAP}))
+echo "$position"
+{{ cat <&3; cat <&4; }} | tail -c +$((position - begin + 1)) | head -c $((end - position))
+"""
+"""Prints a line with a position, and the output from there on. Arguments: the directory, and the wanted position."""

@@ -1,0 +1,55 @@
+"""Imitates the scripts of `reboot --run` (`remote/command_scripts.py`), and keeps the same files. The simulated
+commands print little, so all output stays in one part."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Callable
+
+from plasmatui.sim.host.shell import Call, Shell, no_input
+
+_FIRST_POSITION = 10**15
+_FIRST_PID = 4712
+
+
+async def supervise(call: Call, shell: Shell, directory: str) -> int:
+    output = f"{directory}/output.{_FIRST_POSITION}"
+    call.files.write(output, b"")
+
+    def collect(data: bytes) -> None:
+        call.files.write(output, call.files.read(output) + data)
+
+    command = call.files.read(f"{directory}/command").decode(errors="replace")
+    status = await shell.run(command, no_input, collect, collect)
+    call.files.write(f"{directory}/status", b"%d\n" % status)
+    while not call.files.find(f"{directory}/released"):
+        jobs = enumerate(shell.jobs, _FIRST_PID)
+        children = "".join(f"{pid} {posixpath.basename(name)}\n" for pid, (name, job) in jobs if not job.done())
+        call.files.write(f"{directory}/children", children.encode())
+        if not children:
+            break
+        await call.sleep(1)
+    return 0
+
+
+def _children(call: Call, arguments: list[str]) -> int:
+    directory = arguments[0]
+    if call.files.find(f"{directory}/children") and not call.files.find(f"{directory}/released"):
+        call.write(call.files.read(f"{directory}/children"))
+    return 0
+
+
+def _output(call: Call, arguments: list[str]) -> int:
+    output, position = f"{arguments[0]}/output.{_FIRST_POSITION}", int(arguments[1])
+    if call.files.find(output):
+        call.say(str(position))
+        call.write(call.files.read(output)[position - _FIRST_POSITION :])
+    return 0
+
+
+SCRIPTS: dict[str, Callable[[Call, list[str]], int]] = {
+    "save-login": lambda call, arguments: 0,
+    "command-children": _children,
+    "command-output": _output,
+}
+"""By the name that a script gets as `$0`."""
