@@ -68,7 +68,7 @@ findings:
     cause: The node cannot tell whether it needs a reboot, so `reboot --if-needed` has not rebooted it.
     remedy: The message says why. If it needs a reboot, leave `--if-needed` out.
     seen: >-
-      The node is not NixOS, nothing on it writes /run/reboot-required, and `needs-restarting` is missing or fails.
+      The node's package manager is unknown or fails, or a newer kernel has no initrd or was not chosen by the last boot.
       Or it asks for a reboot, but an earlier `reboot --run` may have left its work unfinished.
     example:
       - 'node04 is not rebooted, because it cannot tell whether it needs a reboot'

@@ -116,6 +116,8 @@ class Host:
     @property
     def kernel(self) -> str:
         booted = self.system.booted if self.system is not None else None
+        if booted is not None and "other-linux" in self.faults:
+            return f"{booted.kernel}-1-amd64"  # Debian's names have an ABI and a flavour
         return booted.kernel if booted is not None else KERNEL
 
     @property

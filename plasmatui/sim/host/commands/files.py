@@ -174,7 +174,7 @@ async def _stat(call: Call) -> int:
             "%a": f"{mode:o}", "%A": stat.filemode(file.mode), "%s": str(len(file.data)), "%u": str(file.uid),
             "%g": str(file.gid), "%U": "root" if file.uid == 0 else str(file.uid),
             "%G": "root" if file.gid == 0 else str(file.gid), "%n": path, "%F": kind, "%Y": str(int(file.modified)),
-            "%f": f"{file.mode:x}",
+            "%f": f"{file.mode:x}", "%Z": str(int(file.modified)),
         }  # fmt: skip
         form = options.get("c", "  File: %n\n  Size: %s\t%F\nAccess: (%a/%A)  Uid: (%u/%U)   Gid: (%g/%G)")
         call.say(re.sub(r"%[a-zA-Z]", lambda found: values.get(found[0], found[0]), form))  # noqa: B023 - used at once
