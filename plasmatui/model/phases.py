@@ -37,7 +37,11 @@ class Phases:
             self._usual[phase] = self._usual.get(phase, 0.0) + usual(step.id)
         given = dict(stated)
         for phase, seconds in self._usual.items():
-            known = seconds or given.get(phase, 0.0)
+            # If its longest step was always skipped, as the wait for a boot, the others say nothing about the phase.
+            own = [step for step in ordinary if (step.phase or Phase.PREPARE) is phase]
+            longest = max(step.limit for step in own)
+            is_measured = any(usual(step.id) for step in own if step.limit == longest)
+            known = (seconds if is_measured else 0.0) or given.get(phase, 0.0)
             self._usual[phase] = known and max(known, sum(step.waits for step in ordinary if step.phase is phase))
 
     def of(self, steps: Sequence[StepRecord], state: OperationState) -> tuple[PhaseRecord, ...]:

@@ -82,6 +82,11 @@ def is_queued(node: NodeRecord) -> bool:
     )
 
 
+def shown_state(node: NodeRecord) -> OperationState:
+    """Return a node's state for people. Its row is `running` from its preparation on, also before its turn."""
+    return OperationState.WAITING if node.state is OperationState.RUNNING and is_queued(node) else node.state
+
+
 def watches_boot(step: StepRecord) -> bool:
     """Return whether the machine's console shows what happens in a step: it boots, or runs an installer of its own,
     which wipes and installs in one step."""
@@ -93,7 +98,7 @@ def foremost(record: OperationRecord) -> NodeRecord | None:
     """Return the node whose step is shown for the operation: one that works, else one that waits for its turn, else one
     that has not begun."""
     running = [node for node in record.nodes if node.state is OperationState.RUNNING]
-    working = [node for node in running if (step := running_step(node)) is None or step.effect is not Effect.QUEUES]
+    working = [node for node in running if not is_queued(node)]
     return next(iter(working or running or [node for node in record.nodes if not node.state.ended]), None)
 
 

@@ -37,6 +37,7 @@ def work(monkeypatch):
     answer(monkeypatch, NodeCommand, start=None, read=ENDED, release=None)
     monkeypatch.setattr(restart, "with_turns", AsyncMock(side_effect=lambda order, plans, _: (order, plans)))
     made = StepWork()
+    made.turns.before.return_value = ()
     made.site.hosts().system().check_sudo = AsyncMock()
     return made
 
@@ -78,6 +79,22 @@ def test_plan_has_the_question_where_it_is_asked(monkeypatch, order, expected):
     answer(monkeypatch, restart, turn_step=Mock(), gate_step=Mock(), out_steps=(), back_step=())
     shown = ("check-reboot", "check-reboot-again", "start-command", "reboot")
     assert [step.id for step in restart.steps(order, "n1", None) if step.id in shown] == expected.split()
+
+
+@pytest.mark.parametrize(
+    ("afterwards", "is_named"),
+    [
+        (NO, False),
+        (YES, True),
+        (UNKNOWN, False),
+        (replace(UNKNOWN, has_newer_kernel=True), True),
+        (CommandError("ssh-lost", ""), False),
+    ],
+)
+async def test_node_that_still_needs_a_reboot_is_named(work, monkeypatch, afterwards, is_named):
+    answer(monkeypatch, restart, ask_reboot_need=[YES, afterwards])
+    await restart.restart(work, BOTH)
+    assert (work.record.after, "still needs a reboot" in work.record.message) == ("rebooted", is_named)
 
 
 async def test_reboot_that_the_last_engine_has_begun_is_finished_although_none_is_needed_now(work):

@@ -15,7 +15,7 @@ from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.words import OperationState
-from plasmatui.report.operation import doing, foremost
+from plasmatui.report.operation import doing, foremost, shown_state
 from plasmatui.report.pipeline import time_left
 
 REDRAW_INTERVAL = 0.02
@@ -119,7 +119,7 @@ def progress(record: OperationRecord) -> str:
     working one. Changing parts come first, because the terminal may be narrow."""
     ended = [node for node in record.nodes if node.state.ended]
     failed = sum(node.state is not OperationState.DONE for node in ended)
-    running = [node for node in record.nodes if node.state is OperationState.RUNNING]
+    running = [node for node in record.nodes if shown_state(node) is OperationState.RUNNING]
     held = [node for node in record.nodes if node.state is OperationState.HELD]
     counts = [f"{len(ended) - failed} of {len(record.nodes)} done"]
     if failed:
@@ -130,7 +130,7 @@ def progress(record: OperationRecord) -> str:
         counts.append(f"{len(running)} running")
     if left := time_left(record, time.time())[1]:
         counts.append(left)
-    if running and (first := foremost(record)) is not None:
+    if (first := foremost(record)) is not None and first.state is OperationState.RUNNING:
         counts.append(_doing(first))
     return f"operation {record.number}, {units.duration(time.time() - record.begin)}: {', '.join(counts)}"
 

@@ -136,7 +136,8 @@ def describe(node: NodeRecord) -> str:
         return result or "done"
     if node.error == SKIPPED:
         return f"skipped: {without_node(clean(node.message), node.node)}"
-    return f"{node.state}: {result}" if result else str(node.state)
+    state = report.shown_state(node)
+    return f"{state}: {result}" if result else str(state)
 
 
 def operation_json(record: OperationRecord, *, steps: bool = False) -> dict[str, Any]:

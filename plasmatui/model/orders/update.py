@@ -137,7 +137,8 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
     any_time: AnyTime = False
     soak: Soak = 0
     busy: tuple[str, ...] = ()
-    """Nodes with pods or jobs, which come after the empty ones, filled in by the plan."""
+    """Nodes that come after the others, filled in by the plan: those with pods or jobs, and drained ones that would be
+    poor canaries."""
     ignore_units: IgnoreUnits = ()
     run: Annotated[
         str,

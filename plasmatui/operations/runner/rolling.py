@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from functools import partial
 from typing import Protocol, TypeVar
 
@@ -74,13 +74,18 @@ def waves_of(order: UpdateOrder | RebootOrder | RollbackOrder, nodes: tuple[str,
     return (*filter(None, (first, later)), *rest, *((node,) for node in last))
 
 
-def is_canary(work: NodeWork) -> bool:
+def may_keep_services_stopped(order: UpdateOrder | RebootOrder | RollbackOrder, node: str, site: Site) -> bool:
+    """Whether the node is drained, and may get a command without a reboot. It is no canary then, since it does not show
+    what the command does to the services."""
+    return isinstance(order, RebootOrder) and bool(order.run) and order.if_needed and was_drained(node, site)
+
+
+def is_canary(work: NodeWork, untried: Collection[str] = ()) -> bool:
     """Whether the node is the first of its profile that this operation changes: other profiles run other units.
-    Ask at its turn."""
+    Ask at its turn. `untried`: nodes before it that do not count."""
     known = work.site.inventory().nodes
-    return all(
-        node not in known or known[node].profile != known[work.node].profile for node in work.turns.before(work.node)
-    )
+    before = (node for node in work.turns.before(work.node) if node not in untried)
+    return all(node not in known or known[node].profile != known[work.node].profile for node in before)
 
 
 def was_drained(node: str, site: Site) -> bool:
@@ -111,6 +116,7 @@ async def with_turns(order: R, plans: tuple[NodePlan, ...], site: Site) -> tuple
     draining = taking if order.drain else ()
     facts = await site.workloads.facts_of(draining)
     busy = tuple(node for node, found in facts.items() if any(each.count for each in found))
+    busy += tuple(node for node in taking if node not in busy and may_keep_services_stopped(order, node, site))
     order = msgspec.structs.replace(order, leaders=tuple(sorted(leads)), busy=busy)
     return order, await _noted(plans, waves_of(order, taking, site), leads, facts, site)
 

@@ -19,9 +19,17 @@ from plasmatui.model.system import Mark
 from plasmatui.model.words import Stage
 from plasmatui.nix.generations import PROFILE
 from plasmatui.operations.kind import does
-from plasmatui.operations.members.gate import before_step, gate_step, remember_health, sample_of, soak_of, wait_healthy
+from plasmatui.operations.members.gate import (
+    Judge,
+    before_step,
+    gate_step,
+    remember_health,
+    sample_of,
+    soak_of,
+    wait_healthy,
+)
 from plasmatui.operations.members.subject import Subject, require_subject
-from plasmatui.operations.members.verdict import NodeHealth, ailments
+from plasmatui.operations.members.verdict import NodeHealth, ailments, problems, regressions
 from plasmatui.operations.power.boot_goals import System
 from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
@@ -31,9 +39,11 @@ from plasmatui.operations.runner.rolling import (
     back_step,
     in_maintenance,
     is_canary,
+    may_keep_services_stopped,
     out_steps,
     turn_step,
     wait_turn,
+    was_drained,
     waves_of,
     with_turns,
 )
@@ -164,17 +174,36 @@ async def restart(work: NodeWork, order: RebootOrder) -> None:
     try:
         with work.provided(why_not) if asks_first and not has_begun else contextlib.nullcontext():
             async with in_maintenance(work, order):
-                need = await _maintain(work, order, before, soak if is_canary(work) else 0)
+                need = await _maintain(
+                    work, order, before, soak if is_canary(work, untried=_untried(work, order)) else 0
+                )
     except NotNeededError:
         work.update(wave=0)
     except NodeFailedError as error:
         if work.committed:
             raise
         raise NodeFailedError(error.id, f"{error.message}; it was not rebooted", error.evidence, error.remedy) from None
-    if need is None or need.answer is Reboot.YES:
-        work.update(after="rebooted")
-    else:
+    if need is not None and need.answer is not Reboot.YES:
         _end_without_reboot(work, need)
+        return
+    work.update(after="rebooted")
+    if order.if_needed:
+        await _name_remaining_need(work)
+
+
+async def _name_remaining_need(work: NodeWork) -> None:
+    """Otherwise each run would reboot such a node again, without a word. The node is healthy, so it does not fail."""
+    try:
+        need = await ask_reboot_need(work.node, work.site, after_command=True)
+    except CommandError as error:
+        work.log(f"It could not be asked whether it still needs a reboot: {error.message}")
+        return
+    if need.answer is Reboot.YES or need.has_newer_kernel:
+        work.update(message=f"warning: it still needs a reboot: {need.reason}")
+
+
+def _untried(work: NodeWork, order: RebootOrder) -> set[str]:
+    return {node for node in work.turns.before(work.node) if may_keep_services_stopped(order, node, work.site)}
 
 
 async def _is_needed(work: NodeWork, step: str) -> bool:
@@ -223,7 +252,9 @@ async def _maintain(work: NodeWork, order: RebootOrder, before: NodeHealth, soak
         subject = await work.remember("check-system", lambda: _check(work, has_rebooted=reboots), Subject)
         if reboots:
             work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the system answers on SSH")
-        await work.look("see-health-again", lambda: _gate(work, order, subject, before, soak))
+        # Only a boot starts the services that a person's drain has stopped.
+        judge = regressions if was_drained(work.node, work.site) and not reboots else problems
+        await work.look("see-health-again", lambda: _gate(work, order, subject, before, soak, judge))
     except NodeFailedError as error:
         if not work.committed or error.id == "refused":
             raise
@@ -255,8 +286,10 @@ async def _check(work: NodeWork, *, has_rebooted: bool) -> Subject:
     return Subject.of(facts)
 
 
-async def _gate(work: NodeWork, order: RebootOrder, subject: Subject, before: NodeHealth, soak: int) -> None:
-    work.log(await wait_healthy(work, subject, before, order.settle, soak))
+async def _gate(
+    work: NodeWork, order: RebootOrder, subject: Subject, before: NodeHealth, soak: int, judge: Judge
+) -> None:
+    work.log(await wait_healthy(work, subject, before, order.settle, soak, judge))
     if subject.system and not ailments(await sample_of(work.node, work.site)):
         facts = await observe_system(work.node, work.site)
         await require_subject(work, subject, facts)

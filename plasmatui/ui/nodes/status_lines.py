@@ -245,13 +245,14 @@ def _step_lines(context: Context, step: StepRecord) -> list[TextLine]:
 
 
 def _head(context: Context, record: OperationRecord, node: NodeRecord) -> list[Part]:
-    sign, role = glyphs.OPERATION[node.state]
+    state = report.shown_state(node)
+    sign, role = glyphs.OPERATION[state]
     length = units.duration((record.end or context.clock()) - record.begin)
     whole = str(record.state) if record.state.ended else "runs"
     return [
         (f" operation {record.number} ", "bold"),
         (f"{order_text(record)}  ", ""),
         (f"{whole}; this node: " * (node.state.ended and node.state is not record.state), ""),
-        (f"{context.glyphs[sign]} {node.state}", f"bold role-{role}"),
+        (f"{context.glyphs[sign]} {state}", f"bold role-{role}"),
         (f"  {length}, by {record.by} at {units.moment(record.begin, context.clock())}", "role-muted"),
     ]
