@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
+import shlex
 from collections.abc import Sequence
 from enum import Enum
 from pathlib import Path
@@ -112,6 +114,18 @@ def parse(kind: type[BaseOrder], words: Sequence[str], *, screen: object = None)
         return made(kind, given), ",".join(given[SET] or ("@all",))
     except click.UsageError as error:
         raise ValueError(error.format_message()) from None
+
+
+def missing_quotes(kind: type[BaseOrder], words: Sequence[str]) -> str:
+    """Return the advice for a refused line in which further words follow a command of one word, or ""."""
+    options = [option for setting in settings(kind) for option in setting.options]
+    ends = {name for option in options for name in option.names} | {"--plan", "--json", "--detach"}
+    for flag in (option.flags for option in options if option.form == "command" and option.flags in words):
+        rest = words[words.index(flag) + 1 :]
+        command = list(itertools.takewhile(lambda word: word.partition("=")[0] not in ends, rest))
+        if set(command[1:]) - {"-y", "--yes"} and len(command[0].split()) == 1:
+            return f"A command of several words needs quotes: {flag} {shlex.quote(' '.join(command))}"
+    return ""
 
 
 def following(words: Sequence[str], nodes: Sequence[str]) -> list[str]:

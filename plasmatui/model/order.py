@@ -49,7 +49,8 @@ class Option(msgspec.Struct, frozen=True):
             one of the choices, and the user must press one of them. "" if the dialog does not offer it. An upper-case
             letter is offered on the first page, and also works in the field for the phrase.
         title: its name in the dialog, or in the dialog's title if it cannot be changed there.
-        choices: values in the dialog, with labels where the value itself is not clear.
+        choices: values in the dialog, with labels where the value itself is not clear. A "command" has a field instead.
+        first_page: the dialog offers it on its first page, although its letter is lower-case.
     """
 
     flags: str
@@ -62,6 +63,7 @@ class Option(msgspec.Struct, frozen=True):
     keys: str = ""
     title: str = ""
     choices: Mapping[Any, str] | tuple[Any, ...] = ()
+    first_page: bool = False
 
     @property
     def names(self) -> tuple[str, ...]:

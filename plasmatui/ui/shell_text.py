@@ -36,9 +36,7 @@ def pasted_command(text: str) -> str:
     text = re.sub(r"\r\n?", "\n", text)
     for character in text:
         if not character.isprintable() and character not in "\n\t":
-            raise ValueError(
-                f"Nothing was pasted, because the text has the invisible character U+{ord(character):04X}."
-            )
+            raise ValueError(f"Nothing was pasted, because U+{ord(character):04X} in the text is invisible.")
     return text
 
 

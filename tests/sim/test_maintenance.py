@@ -380,3 +380,10 @@ def test_power_is_left_alone_until_the_node_is_well_again(rack):
 def test_unusable_command_is_refused(rack, command, says):
     ran = rack.cli("reboot", "node04", "-y", "--run", command)
     assert (ran.code, says in ran.err, rebooted(rack)) == (2, True, [])
+
+
+@pytest.mark.parametrize("command", ["fwupdmgr update", "apt-get -y upgrade --with-new-pkgs"])
+def test_command_without_its_quotes_is_shown_with_them(rack, command):
+    ran = rack.cli("reboot", "node04", "--run", *command.split(), "--if-needed")
+    assert (ran.code, f"--run '{command}'" in " ".join(ran.err.split())) == (2, True)
+    assert "quotes" not in rack.cli("reboot", "node99", "--run", "true", "-y").err

@@ -33,6 +33,8 @@ async def test_power_opens_the_dialog_with_the_set(cockpit) -> None:
 WRONG = [
     ("power on nothing01", "no node nothing01"),
     ("power off node01 -y", "Omit -y"),
+    ("reboot node01 --run apt-get -y upgrade --if-needed", "needs quotes: --run 'apt-get -y upgrade' "),
+    ("reboot node01 --run fwupdmgr update", "needs quotes: --run 'fwupdmgr update'"),
     ("replace node01 --confirm=node01", "Omit --confirm"),
     ("backup node01 --yes", "Omit --yes"),
     ("ops retry 1 -y", "Omit -y"),
@@ -149,6 +151,30 @@ async def test_pasted_lines_never_become_one_command(cockpit, handed):
         assert shlex.split(handed[0]) == ["ssh", "node01", "rm -f a\n\tls b"]
 
 
+@pytest.mark.many
+async def test_reboot_dialog_takes_a_command_of_several_lines_and_plans_only_the_finished_one(rack_cockpit):
+    def planned():
+        return ui.dialog.plan.order
+
+    async with rack_cockpit((80, 24), nodes=5, on=5) as ui:
+        await ui.settle(lambda: ui.context.store.state("node01").power.value == "on")
+        await ui.plan("P", "b")
+        assert "reboot only if needed: [ ]" in ui.text()
+        await ui.type("ixsync")
+        await ui.press("enter", "y", "n", "backspace", "up", "end", "space", "down")
+        for text in ("\u00a0", "es |\r\thead"):
+            ui.app.post_message(events.Paste(text))
+            await ui.settle()
+        assert ("U+00A0" in ui.text(), ui.dialog.plan, "[ y:" in ui.text()) == (True, None, False)
+        await ui.plan("tab")
+        assert (planned().run, planned().if_needed) == ("sync \nyes |\n\thead", True)
+        await ui.press("escape")
+
+        await command(ui, "reboot node04 --run $'a\\nb'")
+        await ui.plan("x", "c", "escape")
+        assert (await ui.start("y")).order.run == "ca\nb"
+
+
 async def test_the_repairs_are_found_by_their_plain_names(cockpit):
     first = {
         "rescue": "nodes.rescue",
@@ -159,6 +185,7 @@ async def test_the_repairs_are_found_by_their_plain_names(cockpit):
         "theme": "global.theme",
         "locate": "nodes.identify",
         "serial": "nodes.console",
+        **dict.fromkeys(("firmware", "apt", "maintenance"), "nodes.reboot"),
         "legend": "global.legend",
     }
     async with cockpit() as ui:

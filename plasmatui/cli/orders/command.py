@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from plasmatui.cli.completion import complete_set
+from plasmatui.cli.failure import USAGE, Failure
 from plasmatui.cli.help import ABOUT_SETS
 from plasmatui.cli.orders.options import OrderOptions, order_options, wiping_options
 from plasmatui.cli.orders.order import give_order
@@ -16,15 +17,35 @@ from plasmatui.cli.orders.records import NodeJson, outcome_json
 from plasmatui.cli.set_examples import example_line
 from plasmatui.cli.sets import ALL
 from plasmatui.cli.settings import Settings
-from plasmatui.client.orders import SET, made, name_of, parameters
+from plasmatui.client.orders import SET, made, missing_quotes, name_of, parameters
 from plasmatui.model.order import BaseOrder
 from plasmatui.model.orders import ORDERS
 
 _COMMON = ("plan", "yes", "confirm", "as_json", "help")
+_QUOTES = "plasmatui.missing_quotes"
 
 
 class _OrderCommand(click.Command):
-    """Its help has an example, and the options in groups."""
+    """Its help has an example, and the options in groups. Its usage errors say where quotes may be missing."""
+
+    kind: type[BaseOrder]
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        advice = ctx.meta[_QUOTES] = missing_quotes(self.kind, args)
+        try:
+            return super().parse_args(ctx, args)
+        except click.UsageError as error:
+            if not advice:
+                raise
+            raise Failure(USAGE, error.format_message(), advice) from error
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except Failure as failure:
+            if failure.code == USAGE:
+                failure.hint = ctx.meta[_QUOTES] or failure.hint
+            raise
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         nodes = next(each for each in self.params if each.name == SET)
@@ -88,5 +109,6 @@ def order_command(
     command = click.command(words, cls=_OrderCommand, help=f"{summary}\n\n{details}".rstrip())(
         (wiping_options if wipes else order_options)(give)
     )
+    command.kind = kind
     command.params[:0] = [each for each in (*before, place, *options) if each.name not in fixed]
     return command

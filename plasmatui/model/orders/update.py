@@ -121,7 +121,13 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
         return "" if self.next_boot else f"{_turns(self.batch)}; copies to {copies} in parallel"
 
 
-@order("Reboot", "by its own system, rolling", level=2, work="restart", paced=False)
+@order(
+    "Reboot, or rolling maintenance",
+    "node by node, and first runs your command for packages or firmware, if any",
+    level=2,
+    work="restart",
+    paced=False,
+)
 class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
     """Reboot SET, one node after the other.
 
@@ -144,7 +150,7 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
         str,
         Option(
             "--run", "Run this shell command as root on each node, after its drain and before its reboot.", "COMMAND",
-            form="command",
+            form="command", title="command to run first", keys="x",
         ),
     ] = ""  # fmt: skip
     run_timeout: Annotated[
@@ -158,7 +164,7 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
         bool,
         Option(
             "--if-needed", "Reboot only the nodes that say that they need it. With --run, ask after the command.",
-            title="reboot", keys="i", choices={False: "always", True: "only if needed"},
+            title="reboot only if needed", keys="i", choices={False: "[ ]", True: "[x]"}, first_page=True,
         ),
     ] = False  # fmt: skip
     unneeded: tuple[str, ...] = ()

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.base.pages import all_pages, find_page
 from plasmatui.base.times import moment
-from plasmatui.client.orders import following, kind_named
+from plasmatui.client.orders import following, kind_named, missing_quotes
 from plasmatui.inventory.nodesets import fold, groups
 from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.text import shown
@@ -69,11 +69,14 @@ class CommandLine:
     def run(self, text: str, nodes: Sequence[str] = ()) -> str:
         """Run a command. Return the error, "" on success. `nodes`: instead of the marked ones."""
         marked = nodes or (self._context.targets() if self._context.marks else ())
+        words: list[str] = []
         try:
             if words := self._words(text):
                 self._run(words[0], words[1:], marked)
         except ValueError as error:
-            return str(error)
+            kind = kind_named(words)
+            advice = missing_quotes(kind, words) if kind is not None else ""
+            return f"{advice} ({error})" if advice else str(error)
         return ""
 
     def _words(self, text: str) -> list[str]:

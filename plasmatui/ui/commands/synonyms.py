@@ -44,7 +44,7 @@ SYNONYMS = {
     "problems": "errors alerts findings",
     "quit": "exit leave",
     "range": "select",
-    "reboot": "restart",
+    "reboot": "restart maintenance firmware fwupd flash apt apt-get dnf zypper packages patch debian ubuntu",
     "recover": "repair fix heal",
     "refresh": "reload poll update",
     "reprovision": "reinstall erase wipe delete remove replace retire",

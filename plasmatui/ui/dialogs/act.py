@@ -2,23 +2,31 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
+from textual.widget import Widget
 from textual.widgets import Input
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.operation import PowerOrder, RebootOrder, ReplaceOrder, ReprovisionOrder, RollbackOrder
-from plasmatui.model.order import Act, BaseOrder, Setting, filled, settings
+from plasmatui.model.order import Act, BaseOrder, Setting, command_line, filled, settings
 from plasmatui.model.orders import ORDERS, orders_of
 from plasmatui.model.words import Power, PowerAction
+from plasmatui.report.decision import LABEL
 from plasmatui.report.lines import Part
 from plasmatui.report.node import boot_words
 from plasmatui.report.standing import standing
 from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.dialogs.order import OrderDialog
-from plasmatui.ui.paragraph import Unit
+from plasmatui.ui.paragraph import Paragraph, Unit
 from plasmatui.ui.screens.messages import CommandRequested
+
+if TYPE_CHECKING:
+    from plasmatui.ui.dialogs.command_field import CommandField
+
+EDITING = "Type or paste the command. Enter begins a new line, and tab shows the plan."
 
 TYPE = ":"
 """Key that continues in the `:` line, for options whose values are typed."""
@@ -35,7 +43,9 @@ class Variant:
     note: str = ""
 
 
-_REBOOT: Final = Variant("b", "reboot", RebootOrder, note="Move its work away, restart it, and check its health.")
+_REBOOT: Final = Variant(
+    "b", "reboot", RebootOrder, note="Move its work away, run your command if any, restart it, and check it."
+)
 _OF_MEMBERS: Final = (Variant("r", "drain and reinstall", ReprovisionOrder), Variant("x", "replace", ReplaceOrder))
 _POWER_NOTES: Final = {
     PowerAction.ON: "Switch it on.",
@@ -44,6 +54,10 @@ _POWER_NOTES: Final = {
     PowerAction.CYCLE: "Cut the power and restore it.",
     PowerAction.RESET: "Restart it at once, without a shutdown.",
 }
+
+
+def _is_command(setting: Setting) -> bool:
+    return setting.options[0].form == "command"
 
 
 class Choice:
@@ -60,9 +74,30 @@ class Choice:
         self.values = tuple(offered)
         unknown = given is None and len(letters) > 1
         self.option = Option(declared.title, tuple(offered.values()), letters, -1 if unknown else self._place(value))
+        self.option.first_page = declared.first_page
 
     def _place(self, value: Any) -> int:
         return self.values.index(value)
+
+
+class Command:
+    """The option of an order that is a shell command, with its label and field."""
+
+    def __init__(self, kind: type[BaseOrder], setting: Setting, given: BaseOrder | None) -> None:
+        from plasmatui.ui.dialogs.command_field import CommandField  # few dialogs need Textual's large editor
+
+        self.kind = kind
+        self.path = setting.path
+        self.declared = setting.options[0]
+        self.label = Paragraph(id="command-label", indent=LABEL - 1)
+        self.field = CommandField(setting.of(given) if isinstance(given, kind) else "")
+        self.is_edited = False
+
+    def show(self, *, is_chosen: bool) -> None:
+        self.label.display = is_chosen
+        self.field.display = is_chosen and (self.is_edited or bool(self.field.command))
+        key: Part = (f"{'':<{LABEL}}{self.declared.keys}", "bold role-busy")
+        self.label.say([key, (f" {self.declared.title}: ", ""), ("" if self.field.display else "none", "bold")])
 
 
 class ActDialog(OrderDialog):
@@ -92,6 +127,47 @@ class ActDialog(OrderDialog):
             self.choices.setdefault(variant.kind, self._choices(variant.kind))
         words, notes = (tuple(getattr(each, name) for each in self._variants) for name in ("word", "note"))
         self.what = Option("", words, "".join(each.letter for each in self._variants), chosen, notes)
+        commands = (Command(kind, each, given) for kind in self.choices for each in settings(kind) if _is_command(each))
+        self._command = next(commands, None)
+
+    def contents(self) -> Sequence[Widget]:
+        widgets = list(super().contents())
+        if self._command is not None:
+            place = widgets.index(self.verdict)
+            widgets[place:place] = (self._command.label, self._command.field)
+        return widgets
+
+    def other_lines(self) -> int:
+        command = self._command
+        if command is None or not command.label.display:
+            return 0
+        return 1 + (command.field.MAX_HEIGHT if command.field.display else 0)
+
+    @property
+    def _chosen_command(self) -> Command | None:
+        return self._command if self._command is not None and self._command.kind is self._kind else None
+
+    def _show_options(self) -> None:
+        if self._command is not None:
+            self._command.show(is_chosen=self._chosen_command is not None)
+        super()._show_options()
+
+    def _edit_command(self, command: Command, *, is_edited: bool) -> None:
+        """No plan is shown meanwhile, since it would be that of another command."""
+        command.is_edited = command.field.can_focus = is_edited
+        self.say("")
+        self._changed()
+        self.set_focus(command.field if is_edited else self.query_one("#cancel"))
+
+    def unfinished_input(self) -> str:
+        return EDITING if self._command is not None and self._command.is_edited else ""
+
+    def on_command_field_clicked(self) -> None:
+        if self._command is not None and not self._command.is_edited:
+            self._edit_command(self._command, is_edited=True)
+
+    def on_command_field_refused(self, event: CommandField.Refused) -> None:
+        self.say(event.reason)
 
     def _find_variants(self) -> tuple[list[Variant], int]:
         """Return the variants and the chosen one, -1 for none. They are the act's orders or, if it has only one, the
@@ -116,7 +192,9 @@ class ActDialog(OrderDialog):
 
     def _choices(self, kind: type[BaseOrder]) -> list[Choice]:
         given = self._given if isinstance(self._given, kind) else None
-        return [Choice(setting, given) for setting in settings(kind) if setting.options[0].keys]
+        return [
+            Choice(setting, given) for setting in settings(kind) if setting.options[0].keys and not _is_command(setting)
+        ]
 
     def _fixed(self) -> str:
         """Describe the preset options that cannot be changed here, for the title."""
@@ -174,8 +252,10 @@ class ActDialog(OrderDialog):
     def _typed_options(self) -> list[str]:
         """Return the flags of the chosen order whose values have to be typed."""
         declared = (setting.options[0] for setting in (settings(self._kind) if self._kind is not None else ()))
-        options = sorted(declared, key=lambda option: option.form != "command")
-        return [option.flags.split(",")[-1] for option in options if option.flags and option.value and not option.keys]
+        typed = [option for option in declared if option.flags and option.value and not option.keys]
+        if (command := self._chosen_command) is not None and not command.field.command:
+            typed.insert(0, command.declared)
+        return [option.flags.split(",")[-1] for option in typed]
 
     def more_options(self) -> list[Unit]:
         flags = self._typed_options()
@@ -184,19 +264,33 @@ class ActDialog(OrderDialog):
         )
 
     async def pressed(self, key: str) -> bool:
+        command = self._chosen_command
+        if command is not None and command.is_edited:
+            if key not in ("tab", "shift+tab", "esc"):
+                self.set_focus(command.field)  # a click may have taken it
+                return False
+            self._edit_command(command, is_edited=False)
+            return True
+        if command is not None and key == command.declared.keys:
+            self._edit_command(command, is_edited=True)
+            return True
         if key != TYPE or self._kind is None or not (flags := self._typed_options()):
             return await super().pressed(key)
         words = f"{ORDERS[self._kind].words} {fold(self.targets)}"
-        command = words if self.plan is None else self.plan.cli.removeprefix("plasmatui ")
+        if self._chosen_command is not None and (order := self.order()) is not None:
+            words = command_line(order, fold(self.targets))  # the typed command must not get lost
+        line = words if self.plan is None else self.plan.cli.removeprefix("plasmatui ")
         below = self.app.screen_stack[-2]
         self.cancel()
-        below.post_message(CommandRequested(f"{command} {flags[0]} "))
+        below.post_message(CommandRequested(f"{line} {flags[0]} "))
         return True
 
     def order(self) -> BaseOrder | None:
         if self._kind is None or self.to_choose() is not None:
             return None
         values = {choice.path: choice.values[choice.option.chosen] for choice in self.choices[self._kind]}
+        if (command := self._chosen_command) is not None:
+            values[command.path] = command.field.command
         given = self._given if isinstance(self._given, self._kind) else None
         return filled(self._kind, values | self._variants[self.what.chosen].values, given)
 

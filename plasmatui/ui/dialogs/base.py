@@ -184,11 +184,16 @@ class Confirm(Dialog[Answer]):
         """Return the paragraphs around the text. They take as many lines as needed."""
         return (self.verdict,)
 
+    def other_lines(self) -> int:
+        """Return how many lines the dialog's further widgets may take."""
+        return 0
+
     def _fit(self) -> None:
         """Give the text the remaining lines, so that question and answers always stay visible."""
         cramped = self.app.size.height < ROOMY
         self.set_class(cramped, "cramped")
         around = AROUND + (not cramped) + sum(each.height for each in self.paragraphs() if each.display)
+        around += self.other_lines()
         self.body.styles.max_height = max(3, int(self.app.size.height * 0.9) - around)
 
     def question(

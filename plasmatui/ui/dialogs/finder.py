@@ -37,7 +37,8 @@ def score(words: list[str], action: Action) -> int:
         if word not in text:
             return 0
         total += 4 if action.title.lower().startswith(word) else 2 if f" {word}" in named else 1
-        total += word in synonyms.split()
+        if word in synonyms.split():
+            total += 2 if word in action.title.lower().split() else 1
     is_named_by_all = all(f" {word}" in named for word in words)
     return total * 2 if is_named_by_all else total
 

@@ -22,11 +22,12 @@ class Option:
     proposed: int = 0
     """The value on which the cursor of its list begins."""
     changed: bool = False
+    first_page: bool = False
 
     @property
     def stands_out(self) -> bool:
-        """Whether the first page of a dialog shows it: the user has changed it, or its key is upper-case."""
-        return self.changed or self.letters.isupper()
+        """Whether the first page of a dialog shows it."""
+        return self.first_page or self.changed or self.letters.isupper()
 
     def press(self, key: str) -> bool:
         """Handle a key. Return False if it is not one of this option."""

@@ -224,6 +224,10 @@ class OrderDialog(Confirm[Outcome]):
         """Return the selected order, None while it is incomplete."""
         return None
 
+    def unfinished_input(self) -> str:
+        """Return what the user must finish before a plan is made, or ""."""
+        return ""
+
     def request(self, plan: Plan, override: str) -> Request:
         """Return the request that starts the accepted plan."""
         return start_request(plan, override, self._break_lock, guards=self._guards)
@@ -321,6 +325,9 @@ class OrderDialog(Confirm[Outcome]):
             self._planning.cancel()
         if order is None:
             self.offer(self._targets())
+            return
+        if missing := self.unfinished_input():
+            self.question(self._targets(), 1, missing=missing)
             return
         if problem := order.wrong():
             self.question(self._targets(), 1, blocked=problem)
