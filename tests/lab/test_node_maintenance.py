@@ -1,6 +1,11 @@
-"""`reboot --run` and `--if-needed` with real systemd, journald and sshd."""
+"""`reboot --run` and `--if-needed` with real systemd, sshd and apt."""
 
+import shlex
+
+from tests.lab.jump.lab import JUMP_HOST
 from tests.lab.node.marks import REAL_NODE
+from tests.lab.node.node import SSH
+from tests.support import manual
 
 pytestmark = REAL_NODE
 
@@ -42,7 +47,6 @@ def log_of(container, number):
 
 def test_command_finds_what_a_login_finds_and_its_last_lines_are_true(container):
     container.ssh("echo 'NIX_PATH=a=b c' >>/etc/environment; systemctl stop systemd-journald*")
-    container.plasmatui("engine", "stop")  # the next engine logs in anew
     seen = "echo $NIX_PATH $HOME $PWD $(umask); grep SigIgn /proc/self/status; echo last >/dev/stderr"
     assert container.order(*REBOOT, f"{seen}; : " + "'" * 7000) == 0
     expected = container.ssh(f"exec 2>&1; {seen}").expandtabs().splitlines()
@@ -75,3 +79,55 @@ def test_command_has_ended_when_its_children_have(container):
     assert container.plasmatui("ops", "release", "2", "node01", "done") == 0
     assert container.plasmatui("ops", "follow", "2") == 0
     assert container.order(*REBOOT, "rm /run/alive; until test -e /run/alive; do sleep 1; done") == 0
+
+
+COPY_APT = r"""
+(cd "$1"; tar -c usr/bin/apt-get usr/lib/apt usr/lib/*-linux-gnu/lib{apt-,stdc++,xxhash,lz4,seccomp}*) |
+    "${@:2}" 'mkdir -p /opt && tar -x -C /opt'
+"""
+"""The node's Debian has no apt, and its /usr is read-only. The jump host's is of the same release."""
+
+OLD_PACKAGE = r"""
+printf '%s\n' "PATH=$PATH:/opt/usr/bin" "LD_LIBRARY_PATH=$(echo /opt/usr/lib/*-linux-gnu)" >>/etc/environment
+mkdir -p /etc/apt/apt.conf.d; echo 'Dir::Bin::methods "/opt/usr/lib/apt/methods";' >/etc/apt/apt.conf
+mkdir -p /etc/apt/preferences.d /var/lib/apt/lists/partial /var/cache/apt/archives/partial /var/log/apt /srv/repo
+mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates; touch /var/lib/dpkg/status /etc/debian_version
+mkdir -p /root/app/DEBIAN /root/app/etc; cd /root/app; echo /etc/app.conf >DEBIAN/conffiles
+build() {
+    printf '%s\n' 'Package: app' "Version: $1" 'Architecture: all' 'Maintainer: none' 'Description: app' >DEBIAN/control
+    echo "$1" >etc/app.conf; dpkg-deb -b . /srv/repo/app.deb
+}
+build 1; dpkg -i /srv/repo/app.deb; echo edited >/etc/app.conf
+printf '%s\n' '#!/bin/sh' 'touch /run/reboot-required' >DEBIAN/postinst; chmod 755 DEBIAN/postinst
+build 2; cd /srv/repo
+{ dpkg-deb -f app.deb; echo Filename: ./app.deb; echo "Size: $(wc -c <app.deb)"
+  echo "SHA256: $(sha256sum <app.deb | cut -c 1-64)"; } >Packages
+echo 'deb [trusted=yes] copy:/srv/repo ./' >/etc/apt/sources.list
+"""
+
+SLOW_UPDATE = """
+echo 'APT::Update::Pre-Invoke { "touch /run/locked; until test -e /run/go; do sleep 0.2; done"; };' >/run/slow.conf
+apt-get -c /run/slow.conf update >/dev/null 2>&1 &
+until test -e /run/locked; do kill -0 $! || exit; sleep 0.2; done
+"""
+"""Another apt takes the lock of the lists just before the recipe begins."""
+
+
+def test_debian_recipe_waits_for_another_apt_upgrades_and_reboots_once(container):
+    copied = container.lab.run("bash", "-ec", COPY_APT, "bash", JUMP_HOST / "root", *SSH)
+    assert copied.returncode == 0, copied.stderr
+    container.ssh(OLD_PACKAGE)
+    (recipe,) = manual.blocks("drain.md", "Update Debian or Ubuntu nodes")
+    *options, command = shlex.split("\n".join(recipe))[3:]
+
+    boot = container.boot_id()
+    assert container.order("reboot", *options, SLOW_UPDATE + command, "--settle", "10", "--detach") == 0
+    container.lab.wait_for(lambda: "/apt/lists/lock" in "".join(log_of(container, 1)), "the wait for apt's lock")
+    assert not container.succeeds("apt-get update")
+    container.ssh("touch /run/go")
+    assert container.plasmatui("ops", "follow", "1") == 0
+    assert container.ssh("dpkg-query -W app; cat /etc/app.conf").split() == ["app", "2", "edited"]
+    assert container.boot_id() != boot
+
+    boot = container.boot_id()
+    assert (container.order("reboot", *options, command, "--settle", "10"), container.boot_id()) == (0, boot)
