@@ -295,9 +295,3 @@ def _old_system(text: str) -> dict[str, object]:
         "running": running or default,
         "specialisation": specialisation,
     }
-
-
-def command_as_released(command: str) -> str:
-    """Return a step's command as 0.10.0 showed it. A confirmed plan has a digest of these, so with other words the
-    waiting nodes of its operation would count as changed."""
-    return command.replace("cat /run/plasmatui-run-MARK/output.*", "journalctl --identifier=plasmatui-run-MARK")

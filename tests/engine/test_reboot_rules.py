@@ -11,6 +11,7 @@ from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.operation import NodePlan, RebootOrder
 from plasmatui.operations.members.verdict import NodeHealth, Problem
+from plasmatui.operations.runner import contract
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.rolling import LeftOutError
 from plasmatui.operations.update import restart, run_command
@@ -260,3 +261,11 @@ async def test_command_needs_root(monkeypatch):
     answer(monkeypatch, node_command, ask_batch=(Completed(0, b"1000\n"),))
     with pytest.raises(CommandError, match="needs root"):
         await node_command.require_root(Mock())
+
+
+def test_waiting_node_of_an_operation_of_0_10_0_has_the_commands_that_were_confirmed():
+    assert [(step.id, contract._as_released(step.command)) for step in run_command.command_steps(RUN, "n1")] == [
+        ("read-command-boot", "ssh n1 systemctl is-active plasmatui-run.service"),
+        ("start-command", "ssh n1 systemd-run --unit=plasmatui-run.service /bin/sh FILE"),
+        ("wait-command", "ssh n1 journalctl --identifier=plasmatui-run-MARK"),
+    ]

@@ -13,7 +13,6 @@ from typing import Final, cast
 import msgspec
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.journal.released_steps import command_as_released
 from plasmatui.model.identity import FINDING, NEW_HARDWARE
 from plasmatui.model.node import NodeLock, NodeState
 from plasmatui.model.operation import Basis, NodePlan, NodeRecord, Order, RecoverOrder, ServiceHistory, Step, StepRecord
@@ -192,7 +191,7 @@ class Contract:
             entry=_digest(_entry((site.latest or site.inventory)(), node)),
             commands=_digest(
                 [
-                    (step.id, command_as_released(step.command))
+                    (step.id, _as_released(step.command))
                     for step in self.steps_of(node)
                     if step.effect is not Effect.QUEUES
                 ]
@@ -335,3 +334,9 @@ def _answers(inventory: Inventory, node: str) -> str:
 def _digest(value: object) -> str:
     text = repr(value).replace(", outside_address=''", "")  # stored operations of 0.8.0 have a digest without it
     return hashlib.blake2s(text.encode(), digest_size=6).hexdigest()
+
+
+def _as_released(command: str) -> str:
+    """Return a step's command as 0.10.0 showed it. A confirmed plan has a digest of these, so with other words the
+    waiting nodes of its operation would count as changed."""
+    return command.replace("cat /run/plasmatui-run-MARK/output.*", "journalctl --identifier=plasmatui-run-MARK")
