@@ -11,7 +11,7 @@ from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.operation import NodePlan, RebootOrder
 from plasmatui.operations.members.verdict import NodeHealth, Problem
-from plasmatui.operations.runner import contract
+from plasmatui.operations.runner import contract, rolling
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.rolling import LeftOutError
 from plasmatui.operations.update import restart, run_command
@@ -96,6 +96,16 @@ async def test_node_that_still_needs_a_reboot_is_named(work, monkeypatch, afterw
     answer(monkeypatch, restart, ask_reboot_need=[YES, afterwards])
     await restart.restart(work, BOTH)
     assert (work.record.after, "still needs a reboot" in work.record.message) == ("rebooted", is_named)
+
+
+@pytest.mark.parametrize(("order", "drained", "soak"), [(BOTH, "n0", 45), (BOTH, "", 0), (RUN, "n0", 0)])
+async def test_node_after_a_drained_one_is_still_watched_as_the_canary(work, monkeypatch, order, drained, soak):
+    monkeypatch.setattr(restart, "is_canary", rolling.is_canary)
+    monkeypatch.setattr(rolling, "was_drained", lambda node, _: node == drained)
+    work.site.inventory().nodes = dict.fromkeys(("n0", "n1"), Mock(profile="web"))
+    work.turns.before.return_value, work.turns.is_last.return_value = ("n0",), False
+    await restart.restart(work, order)
+    assert restart.wait_healthy.call_args.args[4] == soak
 
 
 async def test_reboot_that_the_last_engine_has_begun_is_finished_although_none_is_needed_now(work):

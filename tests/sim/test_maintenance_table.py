@@ -92,6 +92,7 @@ def test_drained_node_is_excused_only_for_the_services_that_its_drain_has_stoppe
     system_of(rack, NODE).units.fail(service)
     assert operator.ended(number).state is FAILED
     assert operator.run(order(f"systemctl stop {service}", if_needed=True, settle=20), "node05").state is FAILED
+    assert operator.run(order("true", if_needed=True, settle=20), "node05").state is FAILED  # as a retry would
 
 
 @pytest.mark.many
