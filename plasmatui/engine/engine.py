@@ -232,6 +232,7 @@ class Engine:
                 lambda: self._health.machines.signs,
                 lambda node: self._looks.look(node),
                 lambda node: self._why_off.read(node),
+                lambda node: self._health.look_at(node),
             ),
         )
         self._runner = Runner(site, locks, pace=self._pace, first_number=numbers.operation + 1)
@@ -265,9 +266,15 @@ class Engine:
         self._forwarder = LogForwarder(self._store, journal, self._memory, in_use)
         machines = self._health.machines
         machines.restarts.console_until = self._consoles.until
+        self._watch.on_lock_up = machines.signs.on_lock_up
         machines.signs.last_output = self._consoles.last_output
         self._plan_checks = PlanChecks(
-            self._store, journal, self._runner.objections, lambda: in_use().cluster, self._is_heard
+            self._store,
+            journal,
+            self._runner.objections,
+            lambda: in_use().cluster,
+            self._is_heard,
+            self._runner.effects,
         )
         self._notifier = Notifier(self._store, self._memory, in_use, machines, LastHook(paths))
         self._hardware = HardwareWatch(self._store, in_use, machines, self._backend.query)

@@ -66,7 +66,7 @@ class SignalKind(StrEnum):
     SSH_UP = "ssh-up"
     HOST_KEY = "host-key"  # `text`: fingerprint that an installer prints
     SERIAL_PORT = "serial-port"  # `text`: the name of the console's port, which an installer prints
-    PANIC = "panic"  # `code`: "rootfs" or ""
+    PANIC = "panic"  # `code`: "rootfs", "halted" for the last line of a kernel that stays so, or ""
     OUT_OF_MEMORY = "out-of-memory"
     EMERGENCY = "emergency"
     TROUBLE = "trouble"  # a known error; `code`: the kind of cause; `text`: who reports it (`ConsoleCause.by`)
@@ -167,7 +167,8 @@ class BootTimeline(msgspec.Struct, frozen=True):
         reached: the last stage that succeeded, or None.
         outcome: "installer-up", "healthy", "stopped" or "running".
         halted: its last sign is a panic or an emergency shell, whichever finding names the cause.
-        resets_itself: its system had run for a while, and has announced a reboot after its panic.
+        resets_itself: its system had run for a while, and has announced a reboot after its panic, or may be writing
+            a crash dump.
         nothing_boots: its last sign is that the firmware found nothing to boot.
         passphrase_prompt: the question for a disk's passphrase, until the console shows that the boot went on.
         programs_seen: the console has shown output of the initrd or the system, so it would show their prompts too.

@@ -1,14 +1,17 @@
 """The cause of a node's trouble. `recover` and the next step both ask `diagnose`, and then read `repairs.py`."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 
 from plasmatui.model.expected import Expected
 from plasmatui.model.life_signs import LastScreen, LifeSigns, Passphrase
+from plasmatui.model.units_down import UnitsDown
 
 
 class Cause(StrEnum):
-    """In the order in which they are tried: a cause comes before its effects. The journal stores the values."""
+    """In the order in which they are tried: a cause comes before its effects. A symptom stands directly before the
+    causes that direct evidence makes of it. The journal stores the values."""
 
     # A person has asked for this state, or may have.
     RESCUE = auto()
@@ -29,9 +32,12 @@ class Cause(StrEnum):
     OUT_OF_REACH = auto()
     # Power and boot.
     POWER = auto()
+    MAINS_LOST = auto()
     CRASHES = auto()
     BOOTING = auto()
+    LOCK_UP = auto()
     BUSY = auto()
+    BOOT_STALLED = auto()
     BOOT = auto()
     NEVER_SEEN = auto()
     SILENT = auto()
@@ -45,12 +51,18 @@ class Cause(StrEnum):
     UNFINISHED_DRAIN = auto()
     CORDON = auto()
     SERVICE = auto()
+    SERVICE_STOPPED = auto()
+    SERVICE_FAILED = auto()
     WORKLOAD = auto()
     UNIT = auto()
 
     def precedes(self, other: "Cause") -> bool:
         """Whether this cause would hide the other one."""
         return _RANKS[self] < _RANKS[other]
+
+    @property
+    def is_of_service(self) -> bool:
+        return self in (Cause.SERVICE, Cause.SERVICE_STOPPED, Cause.SERVICE_FAILED)
 
 
 _RANKS = {cause: rank for rank, cause in enumerate(Cause)}
@@ -86,6 +98,9 @@ class Evidence:
         default_is_broken: it runs another generation than its default, which was seen not to boot.
         lacks_voters: it runs, in a raft group that has no majority.
         is_left_cordoned: an operation has left it out of service, and no person has drained it.
+        has_only_lost_mains: its BMC says so, and reports no heat, power fault or open lid.
+        boot_may_go_on: nothing shows that its boot has stopped for good.
+        units_down: what systemd says of its units.
     """
 
     expected: Expected = Expected.SERVING
@@ -112,6 +127,9 @@ class Evidence:
     has_failed_service: bool = False
     has_failed_workload: bool = False
     has_failed_unit: bool = False
+    has_only_lost_mains: bool = False
+    boot_may_go_on: bool = False
+    units_down: UnitsDown = field(default_factory=UnitsDown)
 
     @property
     def lives(self) -> bool:
@@ -120,6 +138,8 @@ class Evidence:
             return False
         if self.accepts_login or self.signs.answers:
             return True
+        if self.signs.is_locked_up:  # such a kernel still prints, and may still refuse connections
+            return self.is_vouched_for
         is_heard_of = self.is_vouched_for or self.signs.refuses_connections or self.signs.console_moves
         return is_heard_of and self.boot is Boot.DONE
 
@@ -127,18 +147,27 @@ class Evidence:
     def shows_own_state(self) -> bool:
         """Whether a node without a login shows more than silence, so that nothing need be inferred from others."""
         is_at_work = self.boot is Boot.OVERDUE and self.signs.console_moves
-        return self.signs.answers or is_at_work or self.boot in (Boot.RUNNING, Boot.STOPPED)
+        shows_boot = self.boot in (Boot.RUNNING, Boot.STOPPED)
+        return self.signs.answers or self.signs.is_locked_up or is_at_work or shows_boot
 
 
 def diagnose(seen: Evidence) -> Cause | None:
     """Return the first cause that applies, or None for a node that is well, or off on purpose."""
+    return next(causes_of(seen), None)
+
+
+def causes_of(seen: Evidence) -> Iterator[Cause]:
+    """Return all causes that apply, in their order."""
     if seen.expected is Expected.OFF and seen.is_off:
-        return None
+        return iter(())
     is_on = not seen.is_off
     is_down = not seen.lives
     lacks_login = is_on and not seen.accepts_login
     runs_installer = seen.installer is Installer.SEEN
     is_booting = seen.boot is Boot.RUNNING
+    has_stopped = is_down and seen.boot is Boot.STOPPED
+    has_stopped_unit = seen.has_failed_service and bool(seen.units_down.stopped)
+    has_failed_unit = seen.has_failed_service and bool(seen.units_down.failed)
     applies = {
         Cause.RESCUE: runs_installer and seen.expected is Expected.RESCUE,
         Cause.FIRMWARE_UPDATE: seen.may_write_firmware and not seen.accepts_login and not seen.waits_for_passphrase,
@@ -152,13 +181,16 @@ def diagnose(seen: Evidence) -> Cause | None:
         Cause.PASSPHRASE_NOT_STORED: seen.waits_for_passphrase,
         Cause.SHARED_OUTAGE: lacks_login and bool(seen.signs.outage) and not seen.shows_own_state,
         Cause.DOWN_AT_HOSTER: seen.is_rented and not seen.has_bmc and not seen.accepts_login,
-        Cause.BOOT_WITHOUT_BMC: is_down and not seen.has_bmc and seen.boot is Boot.STOPPED,
+        Cause.BOOT_WITHOUT_BMC: has_stopped and not seen.has_bmc,
         Cause.OUT_OF_REACH: is_down and not seen.has_bmc and not is_booting,
-        Cause.POWER: seen.is_off,
+        Cause.POWER: seen.is_off and not seen.has_only_lost_mains,
+        Cause.MAINS_LOST: seen.is_off and seen.has_only_lost_mains,
         Cause.CRASHES: seen.keeps_restarting and seen.boot is not Boot.STOPPED,
         Cause.BOOTING: is_booting and is_down,
+        Cause.LOCK_UP: is_down and seen.signs.is_locked_up,
         Cause.BUSY: is_down and seen.signs.console_moves,
-        Cause.BOOT: is_down and seen.boot is Boot.STOPPED,
+        Cause.BOOT_STALLED: has_stopped and seen.boot_may_go_on,
+        Cause.BOOT: has_stopped and not seen.boot_may_go_on,
         Cause.NEVER_SEEN: is_down and not seen.holds_system and not seen.has_failed_service,
         Cause.SILENT: is_down,
         Cause.BROKEN_DEFAULT: seen.default_is_broken and not seen.has_failed_service,
@@ -169,8 +201,10 @@ def diagnose(seen: Evidence) -> Cause | None:
         Cause.OTHER_VOTERS: seen.lacks_voters,
         Cause.UNFINISHED_DRAIN: seen.is_draining and seen.has_failed_service,
         Cause.CORDON: seen.is_left_cordoned,
-        Cause.SERVICE: seen.has_failed_service,
+        Cause.SERVICE: seen.has_failed_service and not has_stopped_unit and not has_failed_unit,
+        Cause.SERVICE_STOPPED: has_stopped_unit,
+        Cause.SERVICE_FAILED: has_failed_unit,
         Cause.WORKLOAD: seen.has_failed_workload,
         Cause.UNIT: seen.has_failed_unit,
     }
-    return next((cause for cause in Cause if applies[cause]), None)
+    return (cause for cause in Cause if applies[cause])

@@ -20,6 +20,7 @@ from plasmatui.model.node import (
 )
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.power_report import ChassisFlag
+from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power
 
@@ -127,6 +128,10 @@ class LifeSignsSeen(msgspec.Struct, frozen=True, tag="life-signs"):
     signs: LifeSigns
 
 
+class UnitsSeen(msgspec.Struct, frozen=True, tag="units"):
+    down: UnitsDown
+
+
 class PlansChecked(msgspec.Struct, frozen=True, tag="plan-checks"):
     """See `NodeState.plan_checks`."""
 
@@ -224,6 +229,7 @@ Payload = (
     | PlansChecked
     | RunningFlagsSeen
     | WhyOffSeen
+    | UnitsSeen
 )
 
 

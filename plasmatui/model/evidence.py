@@ -1,11 +1,13 @@
-"""Turns what monitoring knows of a node into the evidence for its diagnosis."""
+"""Turns the readings of a node into the evidence for its diagnosis, for monitoring and for `recover`."""
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from msgspec.structs import replace
 
 from plasmatui.model.diagnosis import Boot, Evidence, Installer
+from plasmatui.model.expected import Expected
 from plasmatui.model.health import (
     DISK_FULL,
     FILE_SYSTEM_FAILED,
@@ -76,11 +78,22 @@ def failed_services(state: NodeState) -> set[str]:
 
 def failed_workloads(state: NodeState) -> set[str]:
     """Return the clusters, such as Kubernetes, that say that the node does not work."""
-    return failed_services(state) & {each.service for each in state.facts.workloads if each.kind != "plasmavmc"}
+    return failed_services(state) & _clusters(state)
+
+
+def _clusters(state: NodeState) -> set[str]:
+    return {each.service for each in state.facts.workloads if each.kind != "plasmavmc"}
 
 
 def is_cordoned(state: NodeState) -> bool:
     return state.is_drained or state.is_draining or "cordoned" in state.flags
+
+
+def is_in_trouble(state: NodeState) -> bool:
+    """Whether monitoring looks for a cause. Without an error, a silence may be a reboot, which is none."""
+    has_error = any(each.severity is Severity.ERROR for each in state.findings)
+    shows_cause = state.signs.passphrase is not None or state.signs.is_locked_up
+    return has_error or shows_cause or is_cordoned(state) or state.in_rescue
 
 
 def may_vote(state: NodeState, groups: Sequence[GroupState]) -> bool:
@@ -88,56 +101,109 @@ def may_vote(state: NodeState, groups: Sequence[GroupState]) -> bool:
     seats = [(group, each) for group in groups for each in group.members if each.node == state.name]
     if seats and all(group.leader for group, _ in seats):
         return all(member.healthy or not member.voter for _, member in seats)
-    return _accepts_login(state) and not state.is_drained and state.finding("service-silent") is None
+    return accepts_login(state) and not state.is_drained and state.finding("service-silent") is None
 
 
-def evidence_of(state: NodeState, groups: Sequence[GroupState], now: float, *, is_rented: bool = False) -> Evidence:
-    """Return the evidence of monitoring's last readings. `recover` asks the node itself, and puts that on top."""
+@dataclass(frozen=True, kw_only=True)
+class Readings:
+    """What monitoring reports only after a grace, and not at all during an operation. `recover` reads it anew.
+
+    Attributes:
+        power: None if it has no BMC that answers.
+        failed_services: as the function of that name.
+        boot_has_stopped: its boot was seen to stop, although its state may not say so yet, or no longer.
+        shows_other_host_key, default_is_broken: see `Installer.OF_HOSTER` and `Evidence`. Monitoring reads neither.
+    """
+
+    expected: Expected
+    power: Power | None
+    accepts_login: bool
+    failed_services: frozenset[str]
+    has_failed_unit: bool
+    boot_has_stopped: bool = False
+    shows_other_host_key: bool = False
+    default_is_broken: bool = False
+
+
+def _last_readings(state: NodeState) -> Readings:
     has_bmc = state.bmc.status is not BmcStatus.NONE and not state.bmc.finding
-    was_off = has_bmc and state.power.value is Power.UNKNOWN and state.finding(POWER_LOST) is not None
-    led_groups = (group for group in groups if group.leader)
-    votes = any(member.node == state.name and member.healthy for group in led_groups for member in group.members)
-    login = state.finding(LOGIN_LOST)
-    is_denied = login is not None and any(part.level == LOGIN_REFUSED for part in login.subjects)
-    workloads = failed_workloads(state)
-    return Evidence(
+    was_off = state.power.value is Power.UNKNOWN and state.finding(POWER_LOST) is not None
+    power = Power.OFF if was_off else state.power.value
+    return Readings(
         expected=state.expected,
-        signs=replace(state.signs, answers=True) if is_denied else state.signs,
-        holds_system=state.holds_system,
-        is_rented=is_rented,
-        has_bmc=has_bmc,
-        is_off=state.power.value is Power.OFF or was_off,
-        boot=_boot(state, now),
-        installer=_installer(state, now),
-        console_is_in_use=state.console.pen is not None,
-        may_write_firmware=state.may_write_firmware,
-        keeps_restarting=state.finding(KEEPS_RESTARTING) is not None,
-        waits_for_passphrase=state.signs.passphrase is not None,
-        accepts_login=_accepts_login(state),
-        is_vouched_for=votes or any(each.ready and each.kind != "plasmavmc" for each in state.facts.workloads),
-        has_lost_storage=any(map(state.finding, OF_LOST_STORAGE)),
-        has_full_disk=state.finding(DISK_FULL) is not None,
-        was_removed_from_raft=state.removed_from_raft,
-        lacks_voters=state.finding("quorum-lost") is not None and may_vote(state, groups),
-        is_draining=state.is_draining,
-        is_left_cordoned=is_cordoned(state) and not (state.is_drained or state.is_draining),
-        has_failed_service=bool(failed_services(state) - workloads),
-        has_failed_workload=bool(workloads),
+        power=power if has_bmc else None,
+        accepts_login=accepts_login(state) and not (has_bmc and was_off),
+        failed_services=frozenset(failed_services(state)),
         has_failed_unit=state.finding(UNIT_FAILED) is not None,
     )
 
 
-def _accepts_login(state: NodeState) -> bool:
+def evidence_of(
+    state: NodeState,
+    groups: Sequence[GroupState],
+    now: float,
+    *,
+    is_rented: bool = False,
+    readings: Readings | None = None,
+) -> Evidence:
+    """Return the evidence of a node's state. `readings`: fresher ones than those of monitoring."""
+    read = readings or _last_readings(state)
+    seats = [each for group in groups if group.leader for each in group.members if each.node == state.name]
+    is_missed = read.expected is Expected.SERVING and not all(each.healthy for each in seats)
+    is_ready = any(each.ready and each.kind != "plasmavmc" for each in state.facts.workloads)
+    login = state.finding(LOGIN_LOST)
+    is_denied = login is not None and any(part.level == LOGIN_REFUSED for part in login.subjects)
+    power = state.power.value if read.power is None else read.power
+    workloads = read.failed_services & _clusters(state)
+    has_failed_unit_of_service = read.has_failed_unit and bool(state.units_down.failed)
+    has_own_fault = bool(state.units_down.of_services) or not may_vote(state, groups)
+    return Evidence(
+        expected=read.expected,
+        signs=replace(state.signs, answers=True) if is_denied else state.signs,
+        holds_system=state.holds_system,
+        is_rented=is_rented,
+        has_bmc=read.power is not None,
+        is_off=power is Power.OFF and not read.accepts_login,
+        has_only_lost_mains=state.why_off is not None and state.why_off.has_only_lost_mains,
+        boot=Boot.STOPPED if read.boot_has_stopped else _boot(state, now),
+        boot_may_go_on=state.stage is not None and state.stage.may_go_on,
+        installer=Installer.OF_HOSTER if read.shows_other_host_key else _installer(state, now),
+        console_is_in_use=state.console.pen is not None,
+        may_write_firmware=state.may_write_firmware,
+        keeps_restarting=state.finding(KEEPS_RESTARTING) is not None,
+        waits_for_passphrase=state.signs.passphrase is not None,
+        accepts_login=read.accepts_login,
+        is_vouched_for=is_ready or any(each.healthy for each in seats),
+        default_is_broken=read.default_is_broken,
+        has_lost_storage=any(map(state.finding, OF_LOST_STORAGE)),
+        has_full_disk=state.finding(DISK_FULL) is not None,
+        was_removed_from_raft=state.removed_from_raft,
+        lacks_voters=state.finding("quorum-lost") is not None and not has_own_fault,
+        is_draining=state.is_draining,
+        is_left_cordoned=is_cordoned(state) and not (state.is_drained or state.is_draining),
+        has_failed_service=bool(read.failed_services - workloads) or has_failed_unit_of_service or is_missed,
+        has_failed_workload=bool(workloads),
+        has_failed_unit=read.has_failed_unit,
+        units_down=state.units_down,
+    )
+
+
+def accepts_login(state: NodeState) -> bool:
+    """Whether nothing says that a login to the node's system would fail."""
     has_stopped = state.stage is not None and state.stage.outcome == "stopped"
     is_lost = state.signs.is_silent or any(map(state.finding, (LOGIN_LOST, NODE_DOWN)))
     return not (state.power.value is Power.OFF or state.runs_installer or has_stopped or is_lost)
 
 
 def _boot(state: NodeState, now: float) -> Boot:
+    stage = state.stage
     if end_of_boot(state, now):
         return Boot.RUNNING
-    outcome = state.stage.outcome if state.stage is not None else ""
-    return {"stopped": Boot.STOPPED, "running": Boot.OVERDUE}.get(outcome, Boot.DONE)
+    if stage is None:
+        return Boot.DONE
+    if stage.resets_itself:  # its self-test or its crash dump may only be long
+        return Boot.OVERDUE
+    return {"stopped": Boot.STOPPED, "running": Boot.OVERDUE}.get(stage.outcome, Boot.DONE)
 
 
 def _installer(state: NodeState, now: float) -> Installer:

@@ -32,6 +32,8 @@ class FailedOperation(msgspec.Struct, frozen=True):
         retried: all nodes that a retry would take, also those that another operation has dealt with since. Empty in
             records of version 0.9.0.
         runs_command: it is a `reboot --run`, so a retry runs the command again.
+        disturbed: the failed nodes that it had begun to disrupt. Empty in records of version 0.10.0.
+        not_back: those whose old system was not healthy either, or was not reached. Empty there, too.
     """
 
     number: int
@@ -44,11 +46,30 @@ class FailedOperation(msgspec.Struct, frozen=True):
     is_retry: bool = False
     retried: tuple[str, ...] = ()
     runs_command: bool = False
+    disturbed: tuple[str, ...] = ()
+    not_back: tuple[str, ...] = ()
 
     @property
     def wipes(self) -> bool:
         """Whether a retry may wipe disks."""
         return self.kind in _INSTALLS or self.kind in ("restore", "recover-cluster")
+
+    def row_of(self, node: str) -> NodeRecord | None:
+        return next((row for row in self.nodes if row.node == node), None)
+
+    def has_disturbed(self, node: str) -> bool:
+        return node in self.disturbed or node in self.went_back
+
+    def has_unfinished_command(self, node: str) -> bool:
+        row = self.row_of(node)
+        return row is not None and row.error in OF_COMMAND
+
+    def is_superseded_on(self, node: str, kind: str, words: str, *, succeeded: bool, runs_command: bool) -> bool:
+        """As `is_superseded_by`. But no repair of power or boot finishes an upgrade. After a failed command, only
+        another command counts, a reboot on purpose, or a new installation."""
+        if not self.has_unfinished_command(node):
+            return self.is_superseded_by(kind, words, succeeded=succeeded)
+        return runs_command or (succeeded and (kind == self.kind or kind in _INSTALLS))
 
     def is_superseded_by(self, kind: str, words: str, *, succeeded: bool) -> bool:
         """Return whether a later operation on the same node takes its place. One that failed only replaces its like."""

@@ -45,6 +45,11 @@ class ServiceState(msgspec.Struct, frozen=True):
     askable: bool = True
     ends: float = 0.0
 
+    @property
+    def has_failed(self) -> bool:
+        """One that is only degraded still works, and one whose certificate we distrust may."""
+        return self.status is Health.FAILED or (self.askable and self.finding == "service-silent")
+
 
 class NodeServices(msgspec.Struct, frozen=True):
     """The services of a node in the order of its profile. Empty if it no longer runs any.

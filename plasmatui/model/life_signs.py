@@ -25,13 +25,15 @@ class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
     """Silence alone proves nothing, so these signs are kept beside it.
 
     Attributes:
-        is_silent: a login has failed after a service or an operation did. It may have no finding yet.
+        is_silent: a login has failed, and so has a service or an operation, or the node shows why. It may have no
+            finding yet.
         answers: no login works, but sshd or a service answers.
         refuses_connections: the port of sshd is closed, which only a kernel that runs can say.
         console_moves: its console has printed lately, and later than the login or the boot has failed.
         outage: the same number for all nodes that fell silent together; 0 if it is not one of them.
         awaits_reading: a service has just failed or a login works again, and not all has been read since.
         passphrase: no login works, and its console or its initrd asks for the passphrase of its disk.
+        is_locked_up: no login works, and its console keeps reporting that the kernel is locked up.
     """
 
     is_silent: bool = False
@@ -42,3 +44,4 @@ class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
     outage: int = 0
     awaits_reading: bool = False
     passphrase: Passphrase | None = None
+    is_locked_up: bool = False

@@ -8,6 +8,8 @@ from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, SystemKind
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.parts import Part
+from plasmatui.model.step import Effect
+from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import INSTALLED, BmcStatus, ConsoleStatus, Health, Lifecycle, Power, Severity, Stage
 
@@ -128,6 +130,7 @@ class StageState(msgspec.Struct, frozen=True):
         nothing_boots, resets_itself: as in `BootTimeline`.
         has_passed_error: its error is that of a network attempt, after which the disk's boot loader has started.
         asks_for_passphrase: its console shows that prompt, and not yet that the boot went on.
+        may_go_on: it has stopped, but nothing shows that this is for good; see `BootTimeline.dead_end`.
     """
 
     stage: Stage
@@ -144,6 +147,7 @@ class StageState(msgspec.Struct, frozen=True):
     has_passed_error: bool = False
     resets_itself: bool = False
     asks_for_passphrase: bool = False
+    may_go_on: bool = False
 
 
 class NodeLock(msgspec.Struct, frozen=True):
@@ -204,12 +208,14 @@ class PlanCheck(msgspec.Struct, frozen=True):
         command: `Run.without_nodes`. refusal: why it would be refused; "" if it is accepted.
         override: the options that overrule the refusal, if a guard has made it.
         protects_quorum: that guard is the quorum guard.
+        effects: what its steps may do to the node. None if that is not known.
     """
 
     command: str
     refusal: str = ""
     override: tuple[str, ...] = ()
     protects_quorum: bool = False
+    effects: tuple[Effect, ...] | None = None
 
 
 class NodeState(msgspec.Struct, frozen=True):
@@ -243,6 +249,7 @@ class NodeState(msgspec.Struct, frozen=True):
     signs: LifeSigns = LifeSigns()
     plan_checks: tuple[PlanCheck, ...] | None = None  # None: there is no planner, as in a view of the past
     why_off: WhyOff | None = None  # None: it is not off, or its BMC has not been asked yet
+    units_down: UnitsDown = UnitsDown()  # at the last login
 
     def __post_init__(self) -> None:
         # States that versions up to 0.7.0 have stored, or that a program makes, name only the lifecycle.

@@ -90,6 +90,7 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
         behind: the last operation that is at work on it, or waits to be. awaited: the one that waits for the machine,
             and that a power order cuts into. Both are numbers, 0 for none.
         kept: for a retry, the ids of the steps that it takes over from the earlier try.
+        hazards: the kinds of the reasons that spoke against its steps (`model/hazards.py`).
     """
 
     entry: str = ""
@@ -105,6 +106,7 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
     behind: int = 0
     awaited: int = 0
     kept: tuple[str, ...] | None = None
+    hazards: tuple[str, ...] | None = None
 
 
 class ServiceHistory(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -299,7 +301,7 @@ NOWHERE = Origin()
 SHOWN_OUTPUT = 4_000_000
 """Bytes of one node's output in an operation that are kept whole. Of more, this beginning and the end are kept."""
 
-RECORD_FORMAT = 4
+RECORD_FORMAT = 5
 """Increase this if an older program would misread changed records. That program then holds the operations that it
 cannot continue."""
 

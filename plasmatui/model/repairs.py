@@ -8,7 +8,7 @@ from typing import Final
 from plasmatui.model.diagnosis import Cause
 from plasmatui.model.evidence import OF_LOST_STORAGE
 from plasmatui.model.findingkind import Recipe
-from plasmatui.model.health import DISK_FULL, GENERATION_DRIFT, KEEPS_RESTARTING, STORAGE_NOT_MOUNTED, UNIT_FAILED
+from plasmatui.model.health import DISK_FULL, GENERATION_DRIFT, KEEPS_RESTARTING, UNIT_FAILED
 from plasmatui.model.operation import (
     BootOrder,
     CertsRotateOrder,
@@ -31,12 +31,14 @@ AT_HOSTER: Final = Recipe("rented", "When a server does not come back")
 INSTALLER: Final = Recipe("repair", "Bring back a node that is in the installer")
 REPLACE: Final = Recipe("tasks/nodes", "Replace a dead node")  # `help nodes` is the command's help
 AFTER_COMMAND: Final = Recipe("tasks/drain", "When a command fails, or a node does not come back")
+MISSING_STORAGE: Final = Recipe("disks", "Bring back a missing file system")
 FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
 FAILED_OPERATION: Final = Recipe("symptoms", "An operation is refused or stuck")
 
 POWER_ON: Final = PowerOrder(PowerAction.ON)
 BOOT_DISK: Final = BootOrder(disk=True)
 RECOVER: Final = RecoverOrder()
+START_UNITS: Final = RecoverOrder(reboots=False)
 UNDRAIN: Final = UndrainOrder()
 
 
@@ -64,10 +66,13 @@ class Treatment:
         recipe: its steps.
         command: the operation that brings the node back.
         needs_bmc: the command restarts the machine through its BMC.
-        is_clear: the command is the next step. Otherwise it follows the work by hand.
+        is_clear: the cause is direct evidence of a fault that the command repairs, and that no healthy machine can
+            show. Only then is the command the next step. Otherwise it follows the work by hand.
         repairs: what `recover` tries, each once and in this order.
         findings: those that have the recipe instead, and name the parts.
-        doubts: by the id of a finding, why a person must decide about the command if the node has that, too.
+        doubts: ignored, and kept for programs of version 0.10.0. See `hazards.py`.
+        is_seen_at_once: no later reading of the node changes the cause, so its step does not wait for one.
+        is_beside_repairs: `recover` does nothing about it, and goes on to the node's next cause.
     """
 
     fact: str
@@ -79,9 +84,12 @@ class Treatment:
     findings: tuple[str, ...] = ()
     doubts: Mapping[str, str] = field(default_factory=dict)
     needs_bmc: bool = False
+    is_seen_at_once: bool = False
+    is_beside_repairs: bool = False
 
 
 _ASK: Final = "Ask whether somebody works on it."
+_FOR_SERVICES: Final = (Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK)
 _LOCKED: Final = "NODE waits for the passphrase of its disk."
 _IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows that it hangs."
 
@@ -129,24 +137,61 @@ TREATMENTS: Final = {
         "Neither NODE nor a BMC answers.", "Check its power cords and its switch, and look at the machine.", DOWN
     ),
     Cause.POWER: Treatment(
-        "NODE is off.", "Check its power supplies and its event log.", DOWN, POWER_ON, True, (Repair.POWER_ON,)
+        "NODE is off.",
+        f"{_ASK} Read its event log before you switch it on.",
+        DOWN,
+        POWER_ON,
+        repairs=(Repair.POWER_ON,),
+        is_seen_at_once=True,
     ),
-    Cause.CRASHES: Treatment("NODE restarts again and again.", findings=(KEEPS_RESTARTING,)),
+    Cause.MAINS_LOST: Treatment(
+        "NODE is off, because it has lost its mains power.",
+        "Check its power supplies and its event log.",
+        DOWN,
+        POWER_ON,
+        is_clear=True,
+        repairs=(Repair.POWER_ON,),
+        is_seen_at_once=True,
+    ),
+    Cause.CRASHES: Treatment("NODE restarts again and again.", findings=(KEEPS_RESTARTING,), is_beside_repairs=True),
     Cause.BOOTING: Treatment("NODE is booting.", "Look at its console.", DOWN, repairs=(Repair.REBOOT,)),
+    Cause.LOCK_UP: Treatment(
+        "The console of NODE keeps reporting that its kernel is locked up.",
+        "Look at its console and its event log.",
+        DOWN,
+        RECOVER,
+        is_clear=True,
+        repairs=(Repair.REBOOT,),
+        is_seen_at_once=True,
+    ),
     Cause.BUSY: Treatment(
         "The console of NODE still prints, as during a file system check.", f"Let it finish. {_IF_DEAD}", DOWN
+    ),
+    Cause.BOOT_STALLED: Treatment(
+        "The boot of NODE does not go on.",
+        "Look at its console and its disks, since it may only be slow.",
+        RESCUE,
+        RECOVER,
+        repairs=(Repair.REBOOT, Repair.LAST_GOOD),
+        is_seen_at_once=True,
     ),
     Cause.BOOT: Treatment(
         "The boot of NODE has stopped.",
         "Look at its console and its disks.",
         RESCUE,
         RECOVER,
-        True,
-        (Repair.REBOOT, Repair.LAST_GOOD),  # the cause may have passed, and then it keeps its newest system
+        is_clear=True,
+        repairs=(Repair.REBOOT, Repair.LAST_GOOD),  # the cause may have passed, and then it keeps its newest system
+        is_seen_at_once=True,
     ),
     Cause.NEVER_SEEN: Treatment("Nothing of NODE has ever answered.", "Look at its console.", DOWN),
     Cause.SILENT: Treatment(
-        "NODE does not answer.", "Look at its console and its network cable.", DOWN, RECOVER, True, (Repair.REBOOT,)
+        "NODE does not answer.",
+        "It may hang, but it may also have lost its network, or be writing firmware or a crash dump. Look at its "
+        "console and its network cable.",
+        DOWN,
+        RECOVER,
+        repairs=(Repair.REBOOT,),
     ),
     Cause.BROKEN_DEFAULT: Treatment(
         "The default generation of NODE does not boot.", "Roll it back.", RESCUE, RECOVER, True, (Repair.LAST_GOOD,)
@@ -179,21 +224,34 @@ TREATMENTS: Final = {
         UNDRAIN,
     ),
     Cause.CORDON: Treatment(
-        "An operation has left NODE out of service.", "Remove the cause.", FAILED_OPERATION, UNDRAIN, True
+        "An operation has left NODE out of service.",
+        "Remove the cause.",
+        FAILED_OPERATION,
+        UNDRAIN,
+        is_clear=True,
+        is_beside_repairs=True,
     ),
     Cause.SERVICE: Treatment(
-        "A service of NODE does not work.",
-        "Read the journal of its units.",
+        "A service of NODE fails its health check.",
+        "It may be starting, or lack something that it needs, such as its database. Read the journal of its unit.",
         FAILED_UNIT,
         RECOVER,
-        True,
-        (Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK),
-        doubts={
-            GENERATION_DRIFT: "Somebody may be testing its system, which a reboot would end.",
-            STORAGE_NOT_MOUNTED: (
-                "One of its file systems is not mounted, so check first that the service does not need it."
-            ),
-        },
+        repairs=_FOR_SERVICES,
+    ),
+    Cause.SERVICE_STOPPED: Treatment(
+        "The unit of a service of NODE is stopped, and has not failed.",
+        _ASK,
+        FAILED_UNIT,
+        START_UNITS,
+        repairs=_FOR_SERVICES,
+    ),
+    Cause.SERVICE_FAILED: Treatment(
+        "The unit of a service of NODE has failed.",
+        "Read its journal.",
+        FAILED_UNIT,
+        START_UNITS,
+        is_clear=True,
+        repairs=_FOR_SERVICES,
     ),
     Cause.WORKLOAD: Treatment(
         "NODE runs, but its cluster says that it does not work.",
@@ -204,8 +262,10 @@ TREATMENTS: Final = {
     Cause.UNIT: Treatment(
         "A unit of NODE has failed.",
         "Its services work, so it is not rebooted for that.",
+        command=START_UNITS,
         repairs=(Repair.RESTART,),
         findings=(UNIT_FAILED,),
+        is_seen_at_once=True,
     ),
 }
 

@@ -44,8 +44,9 @@ class Kind:
         by_cluster: level 3 is confirmed by typing the cluster's name.
         verb: used in the phrase that confirms level 3 on many nodes.
         absence: how the order takes nodes out of their raft groups.
-        urgent: it may be an emergency, so it does not wait to learn which machine a silent node is.
+        urgent: it may be an emergency, so it waits neither for a busy node, nor to learn which machine a silent one is.
         revives: it disturbs a node only to bring it back, so no guard holds it up on a node that is seen to be down.
+        decides: it chooses by itself which of its steps a node needs, so each holds for any reason against it.
         vacant: it is refused for a node that is in use.
         replaces: the node may be new hardware.
         prepares: later orders may count on it, so it lends no node that waits for its turn.
@@ -79,6 +80,7 @@ class Kind:
     canary: bool = False
     varies: Callable[[Any], dict[str, Any]] | None = None
     revives: bool = False
+    decides: bool = False
 
 
 KINDS: dict[type, Kind] = {}

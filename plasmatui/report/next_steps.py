@@ -1,4 +1,4 @@
-"""Derives the next step: a node's diagnosis has a treatment, unless that was tried, or the planner refuses it.
+"""Derives the next step: a node's diagnosis has a treatment, unless that was tried, or something speaks against it.
 
 No step wipes a system, and none disrupts a node that serves in order to help another.
 """
@@ -21,11 +21,13 @@ from plasmatui.model.evidence import (
     end_of_boot,
     end_of_wait,
     evidence_of,
-    is_cordoned,
+    is_in_trouble,
     may_vote,
 )
 from plasmatui.model.expected import Expected
-from plasmatui.model.failed import OF_COMMAND, FailedOperation
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.findingkind import Recipe
+from plasmatui.model.hazards import Hazard, hazards_of
 from plasmatui.model.health import (
     GENERATION_DRIFT,
     GroupState,
@@ -36,20 +38,19 @@ from plasmatui.model.node import Node, NodeState, PlanCheck
 from plasmatui.model.operation import BootOrder, OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.repairs import (
-    BOOT_DISK,
     DOWN,
     FAILED_OPERATION,
     FAILED_UPDATE,
     POWER_ON,
-    RECOVER,
     TREATMENTS,
     UNDRAIN,
 )
 from plasmatui.model.repairs import RESCUE as RESCUE  # released under this module
+from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, Power, Severity
 from plasmatui.report.merged_steps import merged as merged  # released under this module
 from plasmatui.report.operation import is_queued
-from plasmatui.report.operation_steps import after_early_failure, after_failure, error_on, run, while_running
+from plasmatui.report.operation_steps import after_early_failure, after_failure, run, while_running
 from plasmatui.report.outages import what_they_share
 from plasmatui.report.treatments import by_finding, once, remedy_of, treatment_of
 
@@ -63,6 +64,7 @@ PLANNING: Final = 30.0
 """Seconds within which the guards have answered, also if they must wait for a silent cluster."""
 
 _VERDICTS: Final = tuple(Verdict)
+_REPAIRS: Final = frozenset(each.command for each in TREATMENTS.values() if each.command is not None)
 
 
 @dataclass(frozen=True)
@@ -113,14 +115,14 @@ class Situation:
 
     def commands(self) -> list[Run]:
         """Return every command that a node's step or one of its findings would show if the planner accepted it, and
-        the restarts that follow work by hand."""
+        the repairs that follow work by hand."""
         unchecked = Situation(self.states, self.groups, self.running, self.failed, self.now, self.nodes, "", True)
         steps: list[NextStep | None] = []
         for node, state in self.states.items():
             warnings = (each.id for each in state.findings if each.severity is Severity.WARNING)
             steps += (unchecked.next_step(node, id_) for id_ in ("", *warnings))  # errors share the node's command
         steps += map(unchecked._for_missing_voter, unchecked._missing_voters)
-        commands = (step if isinstance(step, Run) else _restart_afterwards(step) for step in steps)
+        commands = (step if isinstance(step, Run) else _repair_afterwards(step) for step in steps)
         return [step for step in merged(commands) if isinstance(step, Run)]
 
     def awaits_planner(self) -> bool:
@@ -131,9 +133,7 @@ class Situation:
         # The readings of a node lag behind the operation that has just changed it.
         faults = [each for each in judge(state).faults if each.finding.id != "drain-ended" or state.is_drained]
         errors = [each for each in faults if each.finding.severity is Severity.ERROR]
-        is_in_trouble = errors or state.name in self._last_failures or is_cordoned(state) or state.in_rescue
-        is_in_trouble = is_in_trouble or state.signs.passphrase is not None
-        step = self._treatment(state) if is_in_trouble else None
+        step = self._treatment(state) if is_in_trouble(state) or state.name in self._last_failures else None
         if step is None and errors:
             step = self._for_faults(state, errors)
         step = step or self._for_operations(state)
@@ -159,8 +159,9 @@ class Situation:
         if cause is None or (state.expected is Expected.DRAINED and not self._needs_help_while_drained(state, cause)):
             return None
         failure = None if state.operation else self._last_failures.get(state.name)
-        if cause in (Cause.CORDON, Cause.SERVICE) and failure and error_on(state.name, failure) in OF_COMMAND:
-            return after_failure(state, failure, FAILED_OPERATION, self.states)  # its work may be half done
+        may_be_half_done = cause is Cause.CORDON or cause.is_of_service
+        if may_be_half_done and failure is not None and failure.has_unfinished_command(state.name):
+            return after_failure(state, failure, FAILED_OPERATION)
         is_of_parts = TREATMENTS[cause].findings and cause is not Cause.UNIT
         if not is_of_parts and (waiting := self._waiting(state, cause)) is not None:
             return waiting
@@ -191,8 +192,10 @@ class Situation:
             if stage.outcome == "running":
                 return Wait(f"{state.name} is booting.", end)
             return Wait(f"The boot of {state.name} may still go on by itself.", end)
-        if cause in (Cause.POWER, Cause.BOOT, Cause.UNIT):  # these are seen at once
-            return None
+        if cause is not None and TREATMENTS[cause].is_seen_at_once:
+            is_unasked = cause is Cause.POWER and state.why_off is None and state.power.value is Power.OFF
+            end = end_of_wait(state.power.since, NEXT_READING, self.now) if is_unasked else 0.0
+            return Wait(f"The BMC of {state.name} has yet to say why it is off.", end) if end else None
         changes = [attempt.end for attempt in state.attempts if attempt.succeeded]
         changes += [self.now] if state.signs.awaits_reading else []
         changes += [stage.since] if stage is not None and stage.outcome == "healthy" else []
@@ -224,22 +227,44 @@ class Situation:
     def _checked(self, step: NextStep | None) -> NextStep | None:
         if self.is_unchecked:
             return step
+        if isinstance(step, Run) and step.retry_of:  # each of its nodes asks, and each answer concerns them all
+            if step not in self._retries:
+                self._retries[step] = self._if_all_are_ready(step)
+            return self._retries[step]
         if isinstance(step, Run):
             return self._if_accepted(step)
-        then = _restart_afterwards(step)
-        checks = () if then is None else (self._check_of(node, then) for node in self._known(then))
-        refusing = next((each for each in checks if each is not None and each.override), None)
-        if isinstance(step, ByHand) and then is not None and refusing is not None:
-            return _with_refusal(step, then, refusing)
-        return step
+        then = _repair_afterwards(step)
+        if not isinstance(step, ByHand) or then is None:
+            return step
+        for node in self._known(then):
+            if (check := self._check_of(node, then)) is not None and check.override:
+                voters = self._for_other_voters(node) if check.protects_quorum else None
+                return voters or _with_refusal(self._with_hazards(step, then), then, check)
+        return self._with_hazards(step, then)
+
+    @cached_property
+    def _retries(self) -> dict[Run, NextStep]:
+        return {}
+
+    def _if_all_are_ready(self, retry: Run) -> NextStep:
+        """A node has one step. So a retry is proposed only if none of its nodes needs something else first."""
+        nodes = self._known(retry)
+        own_steps = {node: self._for_node(self.states[node]) for node in nodes}
+        others = {node: step for node, step in own_steps.items() if step is not None and step != retry}
+        if not others:
+            return self._if_accepted(retry)
+        if (wait := next((step for step in others.values() if isinstance(step, Wait)), None)) is not None:
+            return wait
+        doubt = f"A retry also takes {fold(others)}, which needs another step first."
+        ready = tuple(node for node in nodes if node not in others)
+        return self._with_hazards(_doubted(retry, doubt, FAILED_OPERATION, ready or nodes), retry)
 
     def _if_accepted(self, step: Run) -> NextStep:
-        """Return a command only if the planner accepts it for all its nodes, and nobody has locked one."""
+        """Return a command only if the planner accepts it for all its nodes, and nothing speaks against it."""
         nodes = self._known(step)
         for node in nodes:
             if (lock := self.states[node].lock) is not None:
-                what = f"{step.why} {lock.who} has locked {node}, so ask them first."
-                return ByHand(what.lstrip(), FAILED_OPERATION, (node,), then=replace(step, why=""))
+                return _doubted(step, f"{lock.who} has locked {node}, so ask them first.", FAILED_OPERATION, (node,))
         for node in nodes:
             check = self._check_of(node, step)
             if check is None:
@@ -247,8 +272,25 @@ class Situation:
             if check.protects_quorum and (voters := self._for_other_voters(node)) is not None:
                 return voters  # with the majority back, no override is needed
             if check.refusal:
-                return _with_refusal(ByHand(step.why, FAILED_OPERATION, nodes), step, check)
-        return step
+                return _with_refusal(self._with_hazards(ByHand(step.why, FAILED_OPERATION, nodes), step), step, check)
+        return self._unless_hazardous(step) or step
+
+    def _unless_hazardous(self, step: NextStep | None) -> NextStep | None:
+        if not isinstance(step, Run) or not (hazards := self._hazards(step)):
+            return step
+        return _doubted(step, " ".join(each.text for each in hazards), hazards[0].recipe, self._known(step))
+
+    def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
+        return replace(step, what=" ".join((step.what, *(each.text for each in self._hazards(command)))))
+
+    def _hazards(self, command: Run) -> list[Hazard]:
+        """Without a word of the planner, a command may do anything."""
+        found: list[Hazard] = []
+        for node in self._known(command):
+            check = self._check_of(node, command)
+            effects = tuple(Effect) if check is None or check.effects is None else check.effects
+            found += hazards_of(effects, self.states[node], self.failed)
+        return found
 
     def _known(self, step: Run) -> tuple[str, ...]:
         return tuple(node for node in step.nodes if node in self.states)
@@ -279,12 +321,12 @@ class Situation:
         return min(merged(steps), key=_effort, default=None)
 
     def _for_other_voters(self, node: str) -> NextStep | None:
-        """Return a command that the planner accepts for another voter, or the wait for one. A node that still votes
-        also waits for work by hand."""
+        """Return a step that soon brings another voter back, if the planner accepts its command, or the wait for one.
+        A node that still votes also waits for other work by hand."""
         steps = (self._for_missing_voter(other) for other in self._missing_voters if other != node)
         kinds = Wait if node in self._missing_voters else Wait | ByHand
-        helpful = (step for step in steps if isinstance(step, kinds) or self._is_accepted(step))
-        return min(merged(helpful), key=_effort, default=None)
+        helpful = (step for step in steps if isinstance(step, kinds) or self._is_accepted(_power_on_or_same(step)))
+        return min(merged(map(self._unless_hazardous, helpful)), key=_effort, default=None)
 
     def _is_accepted(self, step: NextStep | None) -> bool:
         if not isinstance(step, Run):
@@ -294,7 +336,7 @@ class Situation:
 
     def _for_missing_voter(self, node: str) -> NextStep | None:
         state = self.states[node]
-        step = self._treatment(state) or self._waiting(state, Cause.POWER)
+        step = self._treatment(state) or self._waiting(state, Cause.MAINS_LOST)
         if step is not None or state.expected not in (Expected.OFF, Expected.DRAINED):
             return step
         what = f"{node} is {state.expected.value} on purpose, and the majority needs it."
@@ -322,7 +364,7 @@ class Situation:
             return waiting
         by_hand = by_finding(state, faults)
         if (failure := self._last_failures.get(state.name)) is not None:
-            return after_failure(state, failure, by_hand.recipe, self.states)
+            return after_failure(state, failure, by_hand.recipe)
         return by_hand if stopped is None else once(state, BootOrder(), stopped.finding.cause, by_hand)
 
     def _for_operations(self, state: NodeState) -> NextStep | None:
@@ -342,7 +384,18 @@ class Situation:
         if node in failure.went_back:
             what = f"{node} runs its previous system again. Correct the configuration before the next update."
             return ByHand(what, FAILED_UPDATE, (node,))
-        return after_failure(state, failure, FAILED_OPERATION, self.states)
+        unread = (each for each in state.attempts if each.operation == failure.number and each.cause and not each.over)
+        if (attempt := next(unread, None)) is not None:
+            return self._until_read(state, failure, attempt.end)
+        return after_failure(state, failure, FAILED_OPERATION)
+
+    def _until_read(self, state: NodeState, failure: FailedOperation, since: float) -> NextStep:
+        """A failed repair is retried only once its cause was seen to be gone, since it would do all the same again."""
+        if end := end_of_wait(since, NEXT_READING, self.now):
+            return Wait(f"Monitoring has yet to read {state.name} again.", end)
+        step = after_failure(state, failure, FAILED_OPERATION)
+        doubt = f"Nothing has shown since that {state.name} is well."
+        return _doubted(step, doubt, FAILED_OPERATION, (state.name,)) if isinstance(step, Run) else step
 
     def _is_rented(self, node: str) -> bool:
         return node in self.nodes and bool(self.nodes[node].outside_address)
@@ -367,12 +420,22 @@ class Situation:
         return {row.node: failure for failure in self.failed for row in failure.nodes}
 
 
-def _restart_afterwards(step: NextStep | None) -> Run | None:
-    """Return the command that follows work by hand, if it restarts a node that is down and has no override yet."""
+def _repair_afterwards(step: NextStep | None) -> Run | None:
+    """Return the command that follows work by hand, if it is that of a treatment and has no override yet."""
     then = step.then if isinstance(step, ByHand) else None
-    if then is None or then.order is None or then.order not in (RECOVER, BOOT_DISK):
+    if then is None or then.order is None or then.order not in _REPAIRS:
         return None
     return then if then.options == run(then.order, "").options else None
+
+
+def _power_on_or_same(step: NextStep | None) -> NextStep | None:
+    then = _repair_afterwards(step)
+    return then if then is not None and then.order == POWER_ON else step
+
+
+def _doubted(command: Run, doubt: str, recipe: Recipe, nodes: tuple[str, ...]) -> ByHand:
+    """Return a command as work by hand, since a person must decide about it."""
+    return ByHand(f"{command.why} {doubt}".lstrip(), recipe, nodes, then=replace(command, why=""))
 
 
 def _with_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
@@ -383,7 +446,12 @@ def _with_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
 
 
 def _effort(step: NextStep) -> int:
-    """A voter that is already coming back is waited for only if no other needs a command."""
+    """A voter that is already coming back is waited for only if no other needs a command. Of the work by hand, a voter
+    that is only off comes before one that hangs, and that before a dead one."""
     if isinstance(step, Run):
         return 0 if step.order == POWER_ON else 1
-    return 2 if isinstance(step, Wait) else 3
+    if isinstance(step, Wait):
+        return 2
+    if step.then is None:
+        return 5
+    return 3 if step.then.order == POWER_ON else 4

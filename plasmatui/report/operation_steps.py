@@ -6,7 +6,6 @@ import shlex
 from collections.abc import Mapping
 from functools import lru_cache
 
-from plasmatui.model.expected import Expected
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import fails_again
@@ -17,7 +16,6 @@ from plasmatui.model.operation import OperationRecord, Order, ProvisionOrder
 from plasmatui.model.order import command_line
 from plasmatui.model.repairs import AFTER_COMMAND, FAILED_OPERATION
 from plasmatui.model.retries import can_start_anew
-from plasmatui.model.words import Power
 from plasmatui.report.operation import asks
 
 LAST_LINES = 3
@@ -68,9 +66,10 @@ def retry_of(failure: FailedOperation) -> Run:
 
 
 def after_failure(
-    state: NodeState, failure: FailedOperation, recipe: Recipe, states: Mapping[str, NodeState]
+    state: NodeState, failure: FailedOperation, recipe: Recipe, states: Mapping[str, NodeState] | None = None
 ) -> NextStep:
-    """Return the retry of a failed operation, unless that has failed too, or would undo something."""
+    """Return the retry of a failed operation, unless that has failed too, or would meet the same cause. `states` is
+    ignored, and kept for programs of version 0.10.0."""
     number, retry = failure.number, retry_of(failure)
     what = f"Remove the cause that `plasmatui ops show {number}` names."
     if failure.wipes and state.holds_system:
@@ -79,14 +78,8 @@ def after_failure(
     if failure.kind in ("boot", "power") and state.holds_system and is_up(state):
         what = f"{state.name} runs its system. Retry operation {number} ({failure.words}) only if you still need it."
         return ByHand(what, recipe, (state.name,))
-    if changed := _changed_since(failure, states):
-        what = f"{retry.why} A retry also takes {changed}, which has changed since. Run the command for the others."
-        return ByHand(what, recipe, (state.name,))
     if failure.runs_command:
         return _after_command(state.name, failure)
-    if state.may_write_firmware:
-        what = f"{retry.why} Check that the command of `reboot --run` has ended on {state.name}."
-        return ByHand(what, AFTER_COMMAND, (state.name,), then=retry)
     if failure.is_retry:
         # A drained node has no finding for these, but they fail each health gate.
         unready = tuple(each.service for each in state.facts.workloads if each.ready is False)
@@ -106,15 +99,3 @@ def _after_command(node: str, failure: FailedOperation) -> ByHand:
         sentences.append(f"Its last lines: {' | '.join(row.evidence[-LAST_LINES:])}.")
     sentences.append("Remove the cause. A retry runs the command again.")
     return ByHand(" ".join(sentences), AFTER_COMMAND, (node,), then=retry_of(failure))
-
-
-def _changed_since(failure: FailedOperation, states: Mapping[str, NodeState]) -> str:
-    """Return a node of the retry that a person has switched off, booted for a rescue or given a system, or ""."""
-    for node in retry_of(failure).nodes:
-        state = states.get(node)
-        if state is None or not state.holds_system:
-            continue
-        is_off = state.expected in (Expected.OFF, Expected.DRAINED) and state.power.value is Power.OFF
-        if is_off or state.expected is Expected.RESCUE or state.is_staged:
-            return node
-    return ""

@@ -17,7 +17,7 @@ from plasmatui.model.next_step import ByHand, NextStep
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Order
 from plasmatui.model.parts import Part
-from plasmatui.model.repairs import DOWN, FAILED_OPERATION, REMEDIES, TREATMENTS, Treatment
+from plasmatui.model.repairs import DOWN, FAILED_OPERATION, MISSING_STORAGE, REMEDIES, TREATMENTS, Treatment
 from plasmatui.model.words import BmcStatus
 from plasmatui.report.operation_steps import error_on, retry_of, run
 
@@ -28,12 +28,10 @@ MOST_RETURNS: Final = 3
 def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
     """Return the step for a cause, from its row in `TREATMENTS`. `failure`: the node's last failed operation."""
     treatment = TREATMENTS[cause]
-    if treatment.findings:
-        return by_finding(state, [each for each in judge(state).faults if each.finding.id in treatment.findings])
-    for finding, doubt in treatment.doubts.items():
-        if state.finding(finding):
-            return _work_by_hand(state, treatment, doubt)
     by_hand = _work_by_hand(state, treatment)
+    if treatment.findings:
+        of_parts = by_finding(state, [each for each in judge(state).faults if each.finding.id in treatment.findings])
+        return replace(of_parts, then=by_hand.then)
     explained = _explained_by_finding(state, cause, by_hand)
     if explained is None and failure is not None:
         explained = _explained_by_failure(cause, failure, by_hand, is_rented=is_rented)
@@ -44,7 +42,9 @@ def _explained_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> By
     """Return a cause's work by hand with the part that a finding names, or None."""
     if cause is Cause.WORKLOAD:
         return replace(by_hand, parts=tuple(sorted(failed_workloads(state))))
-    if cause is not Cause.BOOT or (stopped := boot_fault(state)) is None:
+    if cause is Cause.POWER and state.why_off is not None:
+        return _work_by_hand(state, TREATMENTS[cause], state.why_off.sentence())
+    if cause not in (Cause.BOOT, Cause.BOOT_STALLED) or (stopped := boot_fault(state)) is None:
         return None
     kind = kind_of(stopped.finding.id)
     if kind is None or kind.recipe is None:  # another generation may help
@@ -66,7 +66,13 @@ def _explained_by_failure(cause: Cause, failure: FailedOperation, by_hand: ByHan
     if cause is Cause.CORDON and error_on(node, failure) == STORAGE_MISSING:
         # Monitoring may not have read the node yet, and its services would write to the root disk.
         what = f"{node} has lost a file system, array or pool in operation {failure.number}. Bring that back."
-        return replace(by_hand, what=what, recipe=_recipe_of(STORAGE_MISSING))
+        return replace(by_hand, what=what, recipe=MISSING_STORAGE)
+    if cause is Cause.CORDON and node in failure.not_back:
+        what = (
+            f"Operation {failure.number} has left {node} out of service, since its old system did not work either. "
+            f"Remove the cause that `plasmatui ops show {failure.number}` names."
+        )
+        return replace(by_hand, what=what)
     if cause is Cause.OUT_OF_REACH and not failure.wipes:
         return replace(by_hand, then=retry_of(failure))
     return None
@@ -74,7 +80,7 @@ def _explained_by_failure(cause: Cause, failure: FailedOperation, by_hand: ByHan
 
 def _first_untried(state: NodeState, cause: Cause, treatment: Treatment) -> NextStep:
     """Return the cause's command, unless it was tried, or the cause keeps returning. Then a person must look."""
-    if treatment.command is None or not treatment.is_clear:
+    if treatment.command is None:
         return _work_by_hand(state, treatment)
     step = run(treatment.command, state.name, treatment.fact.replace("NODE", state.name))
     own = [each for each in state.attempts if each.cause in (cause, None)]
@@ -84,7 +90,9 @@ def _first_untried(state: NodeState, cause: Cause, treatment: Treatment) -> Next
         return ByHand(what, FAILED_OPERATION, (state.name,), then=replace(step, why=""))
     if tried is not None:
         why = f", and `plasmatui ops show {tried.operation}` says why" if tried.message else ""
-        return _work_by_hand(state, treatment, f"`{step.name}` has not helped{why}.")
+        return _work_by_hand(state, treatment, f"`{step.without_nodes}` has not helped{why}.")
+    if not treatment.is_clear:
+        return _work_by_hand(state, treatment)
     repaired = len({each.over for each in own if each.over and each.cause is cause})
     if repaired >= MOST_RETURNS:
         return _work_by_hand(state, treatment, f"This was repaired {repaired} times within a day.")

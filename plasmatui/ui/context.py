@@ -52,6 +52,8 @@ class Context(Struct, eq=False):
     """The selection for which the key of the next step has opened a dialog. The step may take other nodes."""
     doubt: str = ""
     """What a person must check before confirming the command of that dialog."""
+    open_recipe: Callable[[], None] | None = None
+    """Shows how to check it."""
     started: int = 0
     """Number of the last operation that this screen began."""
     order: tuple[str, ...] = ()

@@ -48,7 +48,11 @@ def resets_itself(case: Case) -> bool:
     """See `BootTimeline.resets_itself`. A system that fails in its boot would only do so again."""
     facts = case.reading.facts
     panics = facts.find(K.PANIC)
-    if not panics or case.after(K.REBOOT) < panics[0].first_order:
+    if not panics:
+        return False
+    has_announced_reboot = case.after(K.REBOOT) > panics[0].first_order
+    may_dump = not any(mark.first.code for mark in panics)  # a crash kernel may write the memory in silence
+    if not (has_announced_reboot or may_dump):
         return False
     if not facts.has(K.FIRMWARE, K.KERNEL, K.INITRD):  # it was found running
         return True

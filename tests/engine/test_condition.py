@@ -8,7 +8,8 @@ from plasmatui.model.diagnosis import Boot, Cause, Evidence, Installer, diagnose
 from plasmatui.model.expected import Expected
 from plasmatui.model.health import is_no_member
 from plasmatui.model.life_signs import LastScreen, LifeSigns, Passphrase
-from plasmatui.model.repairs import TREATMENTS, Repair
+from plasmatui.model.repairs import TREATMENTS, Repair, Treatment
+from plasmatui.model.units_down import UnitsDown
 from plasmatui.operations.members.condition import Condition
 
 
@@ -46,6 +47,16 @@ CASES = [
     (silent(boot=Boot.STOPPED, has_bmc=False), Cause.BOOT_WITHOUT_BMC),
     (silent(has_bmc=False), Cause.OUT_OF_REACH),
     (silent(is_off=True, has_lost_storage=True, is_vouched_for=True), Cause.POWER),
+    (silent(is_off=True, has_only_lost_mains=True), Cause.MAINS_LOST),
+    (silent(is_off=True, has_only_lost_mains=True, last_screen=LastScreen.SHUTDOWN), Cause.SHUT_DOWN),
+    (silent(is_locked_up=True, console_moves=True, refuses_connections=True, outage=1), Cause.LOCK_UP),
+    (silent(is_locked_up=True, answers=True), Cause.LOGIN),
+    (silent(is_locked_up=True, is_vouched_for=True), Cause.LOGIN),
+    (silent(boot=Boot.STOPPED, boot_may_go_on=True), Cause.BOOT_STALLED),
+    (Evidence(has_failed_service=True, units_down=UnitsDown(failed=("a",))), Cause.SERVICE_FAILED),
+    (Evidence(has_failed_service=True, units_down=UnitsDown(failed=("a",), stopped=("b",))), Cause.SERVICE_STOPPED),
+    (Evidence(has_failed_service=True, units_down=UnitsDown(crashing=("a",), others=("b",))), Cause.SERVICE),
+    (Evidence(units_down=UnitsDown(failed=("a",))), None),
     (Evidence(keeps_restarting=True, has_failed_service=True), Cause.CRASHES),
     (silent(boot=Boot.RUNNING, waits_for_passphrase=True), Cause.PASSPHRASE),
     (silent(boot=Boot.RUNNING, console_moves=True), Cause.BOOTING),
@@ -85,10 +96,16 @@ def test_each_cause_has_a_case_and_a_treatment():
     assert {cause for _, cause in CASES} - {None} == set(TREATMENTS) == set(Cause)
 
 
-def test_only_these_causes_lead_to_a_restart():
-    restarting = {cause for cause, treatment in TREATMENTS.items() if Repair.REBOOT in treatment.repairs}
-    assert restarting == {Cause.INSTALLER, Cause.BOOTING, Cause.BOOT, Cause.SILENT, Cause.SERVICE}
-    assert not TREATMENTS[Cause.INSTALLER].is_clear
+def test_only_direct_evidence_has_a_command_as_its_step():
+    assert {cause: each.command.brief() for cause, each in TREATMENTS.items() if each.is_clear} == {
+        Cause.SERVICE_FAILED: "recover --no-reboot",
+        Cause.LOCK_UP: "recover",
+        Cause.BOOT: "recover",
+        Cause.BROKEN_DEFAULT: "recover",
+        Cause.PASSPHRASE: "recover",
+        Cause.MAINS_LOST: "power on",
+        Cause.CORDON: "undrain",
+    }
     assert TREATMENTS[Cause.LOST_STORAGE].repairs == ()
 
 
@@ -105,6 +122,20 @@ def test_repairs_are_tried_once_each_from_the_smallest():
     assert repairs_of(Condition(failed)) == [Repair.REBOOT, Repair.ROLLBACK]
     assert repairs_of(Condition(silent(boot=Boot.STOPPED), ssh="no answer")) == [Repair.REBOOT, Repair.LAST_GOOD]
     assert repairs_of(Condition(Evidence(has_failed_unit=True), units=("smartd.service",))) == [Repair.RESTART]
+
+
+def test_older_system_is_not_tried_for_a_service_that_has_worked_on_this_one():
+    assert repairs_of(Condition(Evidence(has_failed_service=True), has_worked=True)) == [Repair.REBOOT]
+
+
+def test_recover_looks_past_what_is_for_another_command():
+    evidence = Evidence(keeps_restarting=True, is_left_cordoned=True, has_failed_service=True)
+    assert Condition(evidence).cause is Cause.SERVICE
+
+
+def test_new_cause_needs_only_its_row_to_be_repaired(monkeypatch):
+    monkeypatch.setitem(TREATMENTS, Cause.FULL_DISK, Treatment("", repairs=(Repair.REBOOT,)))
+    assert repairs_of(Condition(Evidence(has_full_disk=True))) == [Repair.REBOOT]
 
 
 def test_node_that_works_needs_no_repair_for_a_part():

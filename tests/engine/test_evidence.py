@@ -7,18 +7,31 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.engine.health.facts import is_missed_on_purpose
+from plasmatui.cluster.result import ServiceHealth
+from plasmatui.engine.health.facts import is_missed_on_purpose, service_findings, services_of
 from plasmatui.model.diagnosis import Boot, Cause, Evidence, Installer, diagnose
-from plasmatui.model.evidence import evidence_of, may_vote
+from plasmatui.model.evidence import evidence_of, failed_services, may_vote
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, WorkloadFacts
 from plasmatui.model.health import LOGIN_REFUSED, LOGIN_SILENT
 from plasmatui.model.life_signs import LastScreen, LifeSigns
 from plasmatui.model.node import BmcState, PowerState, StageState
 from plasmatui.model.parts import Part, PartKind
-from plasmatui.model.words import BmcStatus, Lifecycle, Severity, Stage
+from plasmatui.model.why_off import OffReason, WhyOff
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, Severity, Stage
 from plasmatui.operations.runner.down import is_seen_down
-from tests.support.states import BOOTED, DEAD_BMC, IN_INSTALLER, OFF, STOPPED, finding, group, node
+from tests.support.states import (
+    BOOTED,
+    DEAD_BMC,
+    FAILED_IAM,
+    IN_INSTALLER,
+    LOST_MAINS,
+    OFF,
+    STOPPED,
+    finding,
+    group,
+    node,
+)
 
 NOW = 10_000.0
 BOOTING = StageState(Stage.FIRMWARE, NOW, begin=NOW)
@@ -50,6 +63,16 @@ def unhealthy(name):
         ([], {"stage": replace(ON_NETWORK, stage=Stage.DISK_BOOT)}, Cause.BOOT),
         ([], {"stage": replace(ON_NETWORK, stage=Stage.DISK_BOOT, has_passed_error=True)}, Cause.BOOTING),
         ([PANIC], {"stage": STOPPED}, Cause.BOOTING),
+        (["kernel-panic"], {"stage": STOPPED}, Cause.BOOT),
+        (["kernel-panic"], {"stage": replace(STOPPED, resets_itself=True)}, Cause.SILENT),
+        ([], {"stage": replace(STOPPED, may_go_on=True)}, Cause.BOOT_STALLED),
+        (["power-lost"], LOST_MAINS, Cause.MAINS_LOST),
+        (["power-lost"], {"power": OFF, "why_off": WhyOff((OffReason.MAINS, OffReason.OPEN_LID))}, Cause.POWER),
+        (["service-silent"], {"units_down": FAILED_IAM}, Cause.SERVICE_FAILED),
+        (["unit-failed"], {"units_down": FAILED_IAM}, Cause.SERVICE_FAILED),  # a service that has no health check
+        (["unit-failed"], {}, Cause.UNIT),
+        (["service-unhealthy", "quorum-lost"], {}, Cause.OTHER_VOTERS),
+        (["service-unhealthy", "quorum-lost"], {"units_down": FAILED_IAM}, Cause.SERVICE_FAILED),
         ([PANIC], {"stage": STOPPED, "holds_system": False}, Cause.BOOT),
         ([finding("login-lost", Part("", PartKind.LOGIN, LOGIN_REFUSED))], {}, Cause.LOGIN),
         ([finding("login-lost", Part("", PartKind.LOGIN, LOGIN_SILENT))], {}, Cause.SILENT),
@@ -73,6 +96,22 @@ def test_cause(findings, fields, cause):
 def test_only_its_own_vote_under_a_leader_shows_that_a_silent_node_lives(raft, votes):
     state = node("n1", "node-down")
     assert (evidence_of(state, (raft,), NOW).lives, may_vote(state, (raft,))) == (votes, votes)
+
+
+@pytest.mark.parametrize(
+    ("service", "has_failed"),
+    [
+        (ServiceHealth("n1", "iam", Health.FAILED), True),
+        (ServiceHealth("n1", "iam", finding="service-silent"), True),
+        (ServiceHealth("n1", "iam", Health.DEGRADED), False),
+        (ServiceHealth("n1", "iam", finding="certificate-untrusted"), False),
+        (ServiceHealth("n1", "iam", finding="service-silent", askable=False), False),
+    ],
+)
+def test_monitoring_and_recover_call_the_same_services_failed(service, has_failed):
+    state = node("n1", *service_findings([service], NOW, silence_wrong=True).values())
+    (reading,) = services_of("n1", [service], None, off=False).services
+    assert (bool(failed_services(state)), reading.has_failed) == (has_failed, has_failed)
 
 
 def test_rented_server_goes_to_its_hoster_only_without_a_login_and_a_bmc():

@@ -7,7 +7,14 @@ import pytest
 import pytest_asyncio
 from msgspec.structs import replace
 
-from plasmatui.engine.health.life_signs import CONSOLE_PAUSE, CONVERGENCE, OUTDATED, READING, LifeSignWatch
+from plasmatui.engine.health.life_signs import (
+    CONSOLE_PAUSE,
+    CONVERGENCE,
+    LOCK_UP_PAUSE,
+    OUTDATED,
+    READING,
+    LifeSignWatch,
+)
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.model.expected import Expected
 from plasmatui.model.life_signs import LastScreen, LifeSigns, Passphrase
@@ -97,6 +104,28 @@ async def test_node_that_asks_for_its_passphrase_is_no_part_of_an_outage(site, h
     assert await site.outage() == []
     assert [site[name].signs.passphrase for name in site.store.nodes] == [*Passphrase, None]
     assert site.signs(power=OFF).passphrase is None
+
+
+@pytest.mark.parametrize(
+    ("pauses", "logs_in", "is_locked_up"),
+    [
+        ([0, 28, 28], False, True),
+        ([0, 28, 28], True, False),  # overloaded
+        ([0, 0, 0], False, False),  # a VM that was paused
+        ([0, 600, 600], False, False),
+    ],
+)
+async def test_kernel_is_locked_up_only_while_it_keeps_saying_so(site, pauses, logs_in, is_locked_up):
+    for pause in pauses:
+        await asyncio.sleep(pause)
+        site.watch.on_lock_up("n1")
+    if logs_in:
+        site.signs(facts=login())
+    assert not site.signs().is_locked_up
+    site.watch.login_failed("n1")
+    assert site.signs().is_locked_up is is_locked_up
+    await asyncio.sleep(LOCK_UP_PAUSE + 1)
+    assert not site.signs().is_locked_up
 
 
 async def test_login_that_was_denied_or_failed_long_ago_or_before_a_boot_is_no_part_of_an_outage(site):

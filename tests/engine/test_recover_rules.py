@@ -96,7 +96,7 @@ def work(monkeypatch):
     [
         ([WELL], "", "well"),
         ([OFF, WELL], "on", "well after: power-on"),
-        ([OFF, FAILED_UNIT], "on units", "running after: power-on, restart-units"),
+        ([OFF, FAILED_UNIT], "on", "running after: power-on"),
         ([UNHEALTHY, FAILED_UNIT], "reboot", "running after: reboot"),
         ([STOPPED_SERVICE] * 3 + [WELL], "units reboot rollback", "well after: restart-units, reboot, rollback"),
         ([STOPPED_BOOT, STOPPED_BOOT, WELL], "reset last-good", "well after: reboot, last-good"),
@@ -115,6 +115,9 @@ async def test_smallest_repairs_come_first_and_end_when_the_node_serves(work, co
         ([FAILED_UNIT], "", "units", "Units that do not run: backup"),
         ([up("iam", has_lost_storage=True)], "see-last-good", "", "has lost a file system"),
         ([SILENT], "", "reset", "does not answer"),
+        ([OFF, STOPPED_SERVICE], "", "on", "is not restarted further"),
+        ([STOPPED_BOOT, UNHEALTHY], "", "reset", "is not restarted further"),
+        ([replace(UNHEALTHY, has_worked=True)], "", "reboot", "an older one was not activated"),
         ([OFF, BROKEN_DEFAULT], "", "on keep", "default generation"),
         ([down(waits_for_passphrase=True)], "unlock", "", "Enter it on its console"),
         ([OFF], "see-power-on", "", "has not tried switching it on"),
@@ -152,13 +155,7 @@ async def test_reset_needs_a_whole_silence_or_a_dead_console(work, monkeypatch, 
     answer(monkeypatch, recover, wait_for_life=Signs(life), is_seen_down=life is Life.DEAD)
     work.site.monitoring.quiet_for = in_turn(quiet)
     await work.run(condition, WELL)
-    assert (recover.wait_for_life.call_count, work.repairs) == (waits, repairs)
-    assert work.site.monitoring.have_others_fallen_silent.called is (life is Life.SILENT)
-
-
-async def test_node_that_may_write_firmware_is_not_reset(work):
-    work.site.state.return_value = node("n1", may_write_firmware=True)
-    assert "writing firmware" in (await work.run(SILENT)).message
+    assert ([step.id for step in work.record.steps].count("wait-silence"), work.repairs) == (waits, repairs)
 
 
 async def test_node_that_a_person_switches_off_during_the_wait_stays_off(work, monkeypatch):
@@ -211,13 +208,6 @@ async def test_rollback_ends_the_recovery_only_if_it_is_refused_or_not_undone(wo
     assert (await work.run(UNHEALTHY)).id == id_
 
 
-@pytest.mark.parametrize(("stopped", "repairs"), [("a panic", ["reset", "last-good"]), ("", ["reset"])])
-async def test_older_generation_follows_only_a_boot_that_was_seen_to_stop(work, monkeypatch, stopped, repairs):
-    answer(monkeypatch, recover, wait_for_boot=NodeFailedError("timeout", ""), why_boot_stopped=stopped)
-    await work.run(SILENT)
-    assert work.repairs == repairs
-
-
 @pytest.mark.parametrize(
     ("then", "seconds"),
     [([WELL], 0), ([FAILED_UNIT], 10), ([UNHEALTHY], 90), ([FAILED_UNIT, STOPPED_SERVICE] * 30, 90)],
@@ -266,7 +256,7 @@ async def test_healthy_node_and_blank_machine_that_is_off_are_skipped(work):
     [
         (OFF, "switching it on", True, True),
         (STOPPED_BOOT, "a boot", True, False),
-        (UNHEALTHY, "a boot", False, False),
+        (UNHEALTHY, "if nothing less helps: a rollback", False, False),
         (BROKEN_DEFAULT, "its default", False, False),
         (IN_HOSTERS_RESCUE, "confirmed the host key", False, False),
         (down(is_vouched_for=True), "nothing can be done", False, True),

@@ -26,21 +26,19 @@ async def is_refused(step):
 
 
 @pytest.mark.parametrize(
-    ("life", "is_shared", "fields", "restarts"),
+    ("life", "fields", "restarts"),
     [
-        (Life.SILENT, False, {"stage": STOPPED}, True),
-        (Life.SILENT, True, {}, False),
-        (Life.DEAD, True, {}, True),
-        (Life.SILENT, False, {"signs": PRINTS, "stage": BOOTED}, True),
-        (Life.SILENT, False, {"signs": PRINTS, "stage": STOPPED}, False),
-        (Life.SILENT, False, {"signs": PRINTS, "console": ConsoleState(since=1.0)}, False),
+        (Life.SILENT, {"stage": STOPPED}, True),
+        (Life.DEAD, {"signs": PRINTS, "stage": STOPPED}, True),
+        (Life.SILENT, {"signs": PRINTS, "stage": BOOTED}, True),
+        (Life.SILENT, {"signs": PRINTS, "stage": STOPPED}, False),
+        (Life.SILENT, {"signs": PRINTS, "console": ConsoleState(since=1.0)}, False),
     ],
 )
-async def test_rollback_spares_a_node_in_an_outage_and_one_whose_boot_still_prints(life, is_shared, fields, restarts):
+async def test_rollback_spares_a_node_whose_boot_still_prints(life, fields, restarts):
     work = MagicMock(act=AsyncMock())
     work.history.was_begun.return_value = False
     work.site.state.return_value = node("n1", **fields)
-    work.site.monitoring.have_others_fallen_silent = AsyncMock(return_value=is_shared)
     refused = await is_refused(silence.restart_for_rollback(work, "reboot-back", Signs(life), AsyncMock()))
     assert (work.act.called, refused) == (restarts, not restarts)
 

@@ -13,9 +13,13 @@ from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.node import BmcState, Finding, Node, NodeState, PowerState, StageState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace
 from plasmatui.model.step import Effect, StepRecord
+from plasmatui.model.units_down import UnitsDown
+from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Lifecycle, OperationState, Power, Stage, StepResult
 
 ON, OFF = PowerState(Power.ON), PowerState(Power.OFF)
+LOST_MAINS = {"power": OFF, "why_off": WhyOff((OffReason.MAINS,))}
+FAILED_IAM = UnitsDown(failed=("iam.service",))
 DEAD_BMC = BmcState(BmcStatus.WAITING, finding="bmc-unreachable")
 STOPPED = StageState(Stage.FIRST_BOOT, 100.0, outcome="stopped")
 BOOTED = StageState(Stage.FIRST_BOOT, 100.0, outcome="healthy")

@@ -13,6 +13,7 @@ from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
 from plasmatui.operations.runner.history import History
+from plasmatui.operations.runner.rollout import OneAtATime
 from tests.support.states import node
 
 
@@ -76,6 +77,7 @@ class StepWork:
         self.site.monitoring.have_others_fallen_silent = AsyncMock(return_value=False)
         self.progress, self.amend, self.done_before, self.check_plan = Mock(), Mock(), Mock(), AsyncMock()
         self.log = self.lines.append
+        self.one_at_a_time = OneAtATime()
 
     def earlier(self, *ids, result=StepResult.DONE):
         """Let an earlier engine have run these steps."""

@@ -8,15 +8,16 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.judgement import judge
 from plasmatui.model.life_signs import LastScreen, LifeSigns
-from plasmatui.model.node import BmcState, NodeState, PowerState
+from plasmatui.model.node import BmcState, NodeState
 from plasmatui.model.operation import BootOrder, NodeRecord, StepRecord
 from plasmatui.model.parts import PartKind
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
-from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.message import Subject, problem_lines
 from plasmatui.report.problems import problems
 from plasmatui.report.standing import standing
+from tests.support.states import LOST_MAINS
 from tests.ui.fake import NOW
 from tests.ui.pipelines import operation
 from tests.ui.test_bad_day import found, of_parts, part
@@ -33,7 +34,7 @@ def three_faults():
     changes = {
         "node02": {"findings": of_parts(UNIT)},
         "node05": {"findings": of_parts(SUPPLY)},
-        "node08": {"findings": found("power-lost"), "power": PowerState(Power.OFF), "bmc": BmcState(BmcStatus.UP)},
+        "node08": {"findings": found("power-lost"), "bmc": BmcState(BmcStatus.UP), **LOST_MAINS},
     }
     for name, fields in changes.items():
         world.states[name] = replace(world.states[name], **fields)

@@ -11,15 +11,19 @@ from plasmatui.model import wire
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
+from plasmatui.model.life_signs import LifeSigns
+from plasmatui.model.next_step import ByHand
 from plasmatui.model.node import BmcState, Finding, PowerState, StageState
-from plasmatui.model.operation import NodeRecord, PowerOrder
+from plasmatui.model.operation import NodeRecord, PowerOrder, RecoverOrder
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.repairs import TREATMENTS
+from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
 from plasmatui.report.operation_steps import run
-from plasmatui.ui.nodes.remedies import RESCUE, label_of, step_for
+from plasmatui.ui.nodes.remedies import RESCUE, label_of, offered, step_for
 from plasmatui.ui.screens.docs import DocsScreen
+from tests.support.states import LOST_MAINS
 from tests.ui.fake import NOW, FakeWorld
 from tests.ui.test_bad_day import NO_BMC
 from tests.ui.test_first_view import calm
@@ -56,11 +60,32 @@ async def test_the_key_runs_the_command_that_a_remedy_names(cockpit) -> None:
     async with cockpit() as ui:
         kind = FINDINGS["node-down"]
         finding = Finding(kind.id, kind.severity, kind.cause, kind.remedy, NOW)
-        ui.world.change("node01", findings=(finding,), holds_system=True, power=PowerState(Power.ON))
+        signs = LifeSigns(is_locked_up=True)
+        ui.world.change("node01", findings=(finding,), holds_system=True, power=PowerState(Power.ON), signs=signs)
         await ui.settle(lambda: "F recover" in ui.text())
         assert "plasmatui" not in ui.main.view.detail.pane.text
         await ui.press("F")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
+
+
+async def test_step_by_hand_shows_its_doubt_and_offers_its_command_for_all_nodes_of_the_problem(cockpit) -> None:
+    world = calm()
+    for name in ("node01", "node02"):
+        off = {"power": PowerState(Power.OFF), "why_off": WhyOff(), "bmc": BmcState(BmcStatus.UP)}
+        world.states[name] = replace(world.states[name], findings=(found("power-lost"),), **off)
+    async with cockpit(world, (120, 40), grid=True) as ui:
+        await ui.press("exclamation_mark", "F")
+        await ui.settle(lambda: ui.act and "does not say why" in " ".join(ui.dialog.body.text.split()))
+        assert (ui.dialog.order(), ui.dialog.targets) == (PowerOrder(PowerAction.ON), ("node01", "node02"))
+        await ui.press("question_mark")
+        await ui.settle(lambda: isinstance(ui.app.screen, DocsScreen))
+        await ui.press("escape")
+        await ui.settle(lambda: ui.act == "power")
+
+
+def test_offered_command_has_no_override_that_one_key_would_confirm() -> None:
+    then = replace(run(RecoverOrder(), "n1"), options=("--override-quorum", "lab"))
+    assert offered(ByHand("", RESCUE, ("n1",), then=then)).line == "recover n1"
 
 
 async def test_a_y_for_a_dialog_that_was_refused_copies_nothing(cockpit) -> None:
@@ -121,7 +146,7 @@ def without_majority():
             "bmc": NO_BMC,
             "power": PowerState(),
         },
-        "node02": {"findings": (lost, found("power-lost")), "power": PowerState(Power.OFF)},
+        "node02": {"findings": (lost, found("power-lost")), **LOST_MAINS},
         "node03": {"findings": (lost, found("service-unhealthy")), "health": Health.FAILED},
         "node08": {"findings": (DEAD_DISK,)},
     }
@@ -190,7 +215,7 @@ async def test_a_dead_disk_opens_its_recipe_for_this_node_even_when_read_only(co
         assert "node07" not in ui.dialog.pane.text
 
         await ui.press("escape")
-        ui.world.change("node01", findings=(found("power-lost"),), power=PowerState(Power.OFF))
+        ui.world.change("node01", findings=(found("power-lost"),), **LOST_MAINS)
         await ui.settle(lambda: "power on" in way_out(ui.context, "node01"))
         await ui.press("F", "exclamation_mark", "F")
         assert ui.dialog is ui.main

@@ -97,7 +97,10 @@ _OVERRIDE_ONE = click.option(
     "--override",
     metavar="SERVICE",
     multiple=True,
-    help="Override the guard of this Kubernetes, Slurm or Ceph service. All other guards still apply.",
+    help=(
+        "Override the guard of this Kubernetes, Slurm or Ceph service. `busy` restarts a node in spite of a shutdown "
+        "inhibitor or a running package manager. All other guards still apply."
+    ),
 )
 _BREAK = click.option(
     "--break-lock", is_flag=True, help="Continue on nodes that others have locked. Only admins may do this."

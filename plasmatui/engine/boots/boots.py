@@ -445,6 +445,7 @@ class BootWatch:
                 nothing_boots=boot.nothing_boots,
                 has_passed_error=_has_passed_error(boot),
                 resets_itself=boot.resets_itself,
+                may_go_on=boot.outcome == "stopped" and not boot.dead_end,
             )
         total = span.total or self.usual.size(boot.node, span.stage)
         seen = span.bytes or (int(total * span.percent / 100) if total and span.percent is not None else None)

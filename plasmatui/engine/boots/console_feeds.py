@@ -19,6 +19,9 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
+SOFT_LOCK_UP = b"BUG: soft lockup"
+"""As kernel/watchdog.c reports it. It is no signal of a boot, since it also strikes a node that was found running."""
+
 CONSOLE = "console "
 """Prefix of a source name that is a node's console."""
 
@@ -69,6 +72,7 @@ class ConsoleFeeds:
     def __init__(self, lines: LineStore, boots: BootWatch, on_lines: Callable[[], None]) -> None:
         self._lines = lines
         self._boots = boots
+        self.on_lock_up: Callable[[str], None] = lambda _: None
         self._on_lines = on_lines
         self._readers: dict[str, LineReader] = {}
         self._numbers: dict[str, int] = {}
@@ -135,6 +139,8 @@ class ConsoleFeeds:
             self._silences[node] = loop.call_later(SILENT, self._check_silence, node)
         if reader.lines:
             raws, reader.lines = reader.lines, []
+            if SOFT_LOCK_UP in b"\n".join(raws):
+                self.on_lock_up(node)
             if node in self._held:
                 self._held[node].append((now, raws))
             else:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Callable
 
 from plasmatui.engine.boots.boots import BootWatch
 from plasmatui.engine.boots.console_feeds import CONSOLE, ConsoleFeeds, Recordings
@@ -37,6 +38,8 @@ class WatchHub:
         self.followers = Followers(self.lines, self.kind_of)
         self.logs = LogFeeds(self.lines, self.boots, self.followers.told)
         self._consoles = ConsoleFeeds(self.lines, self.boots, self.followers.told)
+        self.on_lock_up: Callable[[str], None] = lambda _: None
+        self._consoles.on_lock_up = lambda node: self.on_lock_up(node)
         self._store = store
         self._journal = journal
         self._task: asyncio.Task[None] | None = None

@@ -31,7 +31,7 @@ MOST: Final = 40
 _REFUSALS: Final = ("refused", "locked", "busy")
 """The planner is asked about these before each step, so they need not be remembered."""
 
-_OF_POWER: Final = (Cause.SHUT_DOWN, Cause.POWER)
+_OF_POWER: Final = (Cause.SHUT_DOWN, Cause.POWER, Cause.MAINS_LOST)
 """The BMC shows their end."""
 
 _DECODER: Final = msgspec.msgpack.Decoder(tuple[Attempt, ...])
@@ -128,7 +128,7 @@ def _may_last(then: Cause | None, now: Cause | None) -> bool:
     if now is None:
         return False
     if then is None:
-        return now.precedes(Cause.LOST_STORAGE) or now in (Cause.LOGIN, Cause.CORDON, Cause.SERVICE)
+        return now.precedes(Cause.LOST_STORAGE) or now in (Cause.LOGIN, Cause.CORDON) or now.is_of_service
     return not then.precedes(now)
 
 

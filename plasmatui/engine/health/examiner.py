@@ -16,9 +16,11 @@ from plasmatui.engine.health.storage import FIRST_QUESTIONS, Circumstances, Stor
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError, Completed
+from plasmatui.model.event import UnitsSeen
 from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.parts import PartKind, Reading
 from plasmatui.model.words import Lifecycle
+from plasmatui.operations.members.service_units import units_down
 from plasmatui.remote.apart import why_failed
 from plasmatui.remote.node_command import is_any_running
 from plasmatui.remote.unit_endings import Endings, ask_endings, without_idle_gettys
@@ -125,6 +127,7 @@ class Examiner:
             of_units = Reading(UNITS, problem=found.units_problem)
         else:
             known = replace(known, has_systemd=True, steady_units=steady_runs(found.units, known.steady_units))
+            self._store.tell(node, "ssh", UnitsSeen(units_down(found.units, self._inventory(), node)))
             ignored = (*self._inventory().policy.ignore_units, *_OF_OPERATIONS)
             explained = self._explained_units(node, found.units, storage)
             of_units = history.judge(

@@ -13,16 +13,23 @@ NEIGHBOURS: Final = 4
 """Nodes that are asked whether they are cut off too."""
 
 
+async def _read_nothing(_: str) -> None:
+    """For programs of version 0.10.0, which name only the first reader."""
+
+
 class MonitoringForOperations:
-    """`read` logs in to a node and publishes what it shows. `read_why_off` does the same with its BMC."""
+    """`read` logs in to a node and publishes what it shows. `read_why_off` and `read_services` do the same with its
+    BMC and its services."""
 
     def __init__(
         self,
         store: Store,
         signs: Callable[[], LifeSignWatch],
         read: Callable[[str], Awaitable[None]],
-        read_why_off: Callable[[str], Awaitable[None]],
+        read_why_off: Callable[[str], Awaitable[None]] = _read_nothing,
+        read_services: Callable[[str], Awaitable[None]] = _read_nothing,
     ) -> None:
+        self._read_services = read_services
         self._read_why_off = read_why_off
         self._store = store
         self._signs = signs
@@ -34,11 +41,18 @@ class MonitoringForOperations:
     async def read_why_off(self, node: str) -> None:
         await self._read_why_off(node)
 
+    async def read_services(self, node: str) -> None:
+        await self._read_services(node)
+
     def login_failed(
         self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False
     ) -> None:
         self._signs().login_failed(
-            node, refuses_connections=refuses_connections, is_denied=is_denied, is_in_initrd=is_in_initrd
+            node,
+            refuses_connections=refuses_connections,
+            is_denied=is_denied,
+            is_in_initrd=is_in_initrd,
+            of_operation=True,
         )
 
     def login_worked(self, node: str) -> None:

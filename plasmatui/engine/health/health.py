@@ -65,6 +65,7 @@ VOTERS: Final = "voters:"
 """Journal key prefix, before a raft group's name: the nodes of its voters when it was last read."""
 
 SOURCE: Final = "health"
+_WORKING: Final = (Health.OK, Health.DEGRADED)
 
 
 def pace_of(*, changed: float, running: bool, attached: bool, well: bool, asked: int) -> float:
@@ -181,6 +182,13 @@ class HealthWatch:
         self._waiting.append(future)
         self._wake.set()
         await future
+
+    async def look_at(self, node: str) -> None:
+        """Check one node and its raft groups now. Unlike `look`, this waits for no check of other nodes."""
+        if self._checks is None:
+            await self.look((node,))
+        elif self._cluster().services_of(node):
+            await self._look_closer([node])
 
     async def _look_for(self, _: Session, __: int, body: wire.LookHealth) -> wire.ReplyBody:
         await self._workloads.poll()
@@ -380,7 +388,7 @@ class HealthWatch:
         self._raised.settle(node, SERVICE_FINDINGS, findings)
         if health is not state.health:
             self._store.tell(node, SOURCE, HealthSeen(health, reason(found) if health is not Health.UNKNOWN else ""))
-        self.machines.services_read(node)
+        self.machines.services_read(node, [each.service for each in found if each.status in _WORKING])
         self.machines.judge(node)
         if has_come_up(state, health):
             self._store.tell(node, SOURCE, LifecycleChanged(Lifecycle.ACTIVE))

@@ -46,6 +46,11 @@ OUTDATED: Final = 900.0
 READING: Final = 45.0
 """Seconds within which a node's system and services have been read again."""
 
+LOCK_UP: Final = 40.0
+LOCK_UP_PAUSE: Final = 120.0
+"""Seconds for which reports of a lock-up must have gone on, and the longest pause between them. A stuck CPU is
+reported again after twice `watchdog_thresh`, 20 s by default. A paused virtual machine reports all its CPUs once."""
+
 _OF_SSH: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 _OF_A_BOOT: Final = (SignalKind.PXE_START, SignalKind.DISK_LOADER, SignalKind.KERNEL, SignalKind.LOGIN)
 
@@ -80,6 +85,8 @@ class _Node:
     service_failed: float = -math.inf
     services: set[str] = field(default_factory=set)
     was_off: bool = False
+    first_lock_up: float = -math.inf
+    last_lock_up: float = -math.inf
 
 
 class LifeSignWatch:
@@ -110,7 +117,7 @@ class LifeSignWatch:
         return self._nodes.get(name) or self._nodes.setdefault(name, _Node())
 
     def on_signal(self, node: str, signal: Signal) -> None:
-        """Note a shutdown or the firmware's set-up on a console. What a BMC reports has no line."""
+        """Note a shutdown, the firmware's set-up or a prompt on a console. What a BMC reports has no line."""
         if node not in self._store.states:
             return
         if signal.kind is SignalKind.POWER_OFF and signal.evidence.line:
@@ -120,7 +127,16 @@ class LifeSignWatch:
         elif signal.kind is SignalKind.CONSOLE_WAITS and signal.code == "passphrase":
             self.read_soon(node)  # a system that runs may ask too, for an optional disk
         elif signal.kind in _OF_A_BOOT:
+            self._node(node).last_lock_up = -math.inf
             self._set_screen(node, None)
+
+    def on_lock_up(self, name: str) -> None:
+        """Note that a console has just reported a soft lockup."""
+        node, reported = self._node(name), time.monotonic()
+        if reported - node.last_lock_up > LOCK_UP_PAUSE:
+            node.first_lock_up = reported
+        node.last_lock_up = reported
+        self.observe(name)
 
     def _set_screen(self, node: str, screen: LastScreen | None) -> None:
         if screen is not self._screen(node):
@@ -132,7 +148,13 @@ class LifeSignWatch:
         return next((each for each in LastScreen if each.encode() == stored), None) if stored else None
 
     def login_failed(
-        self, name: str, *, refuses_connections: bool = False, is_denied: bool = False, is_in_initrd: bool = False
+        self,
+        name: str,
+        *,
+        refuses_connections: bool = False,
+        is_denied: bool = False,
+        is_in_initrd: bool = False,
+        of_operation: bool = False,
     ) -> None:
         if name not in self._store.states:
             return
@@ -145,6 +167,7 @@ class LifeSignWatch:
         node.silence.refuses_connections = refuses_connections
         node.silence.is_denied = is_denied
         node.silence.is_in_initrd = is_in_initrd
+        node.silence.has_failed_operation |= of_operation
         self.observe(name)
 
     def login_worked(self, name: str) -> None:
@@ -157,12 +180,9 @@ class LifeSignWatch:
         """A drained node gets no finding for its silence, so only a failed operation shows that it needs help."""
         if disrupts_machine(row):  # a reset may begin a self-test that nothing else shows
             self._node(row.node).moved = time.monotonic()
+            self._node(row.node).last_lock_up = -math.inf
         if row.state.ended and row.error in _OF_SSH and row.node in self._store.states:
-            self.login_failed(row.node)
-            silence = self._node(row.node).silence
-            assert silence is not None
-            silence.has_failed_operation = True
-            self.observe(row.node)
+            self.login_failed(row.node, of_operation=True)
             self.read_soon(row.node)
 
     def quiet_for(self, name: str) -> float:
@@ -236,14 +256,17 @@ class LifeSignWatch:
         failed = silence.latest if node.stopped is None else node.stopped + LAST_WORDS
         self._group()
         passphrase = self._passphrase(state, silence)
+        is_locked_up = _is_locked_up(node)
+        shows_cause = passphrase is not None or is_locked_up
         return LifeSigns(
-            is_silent=silence.has_failed_operation or bool(node.services) or passphrase is not None,
+            is_silent=silence.has_failed_operation or bool(node.services) or shows_cause,
             answers=silence.is_denied or self._services_answer(state),
             refuses_connections=silence.refuses_connections,
             console_moves=printed > max(failed, now - CONSOLE_PAUSE),
             last_screen=screen,
-            outage=silence.outage if _is_unexplained(state) and passphrase is None else 0,
+            outage=silence.outage if _is_unexplained(state) and not shows_cause else 0,
             passphrase=passphrase,
+            is_locked_up=is_locked_up,
         )
 
     def _passphrase(self, state: NodeState, silence: _Silence) -> Passphrase | None:
@@ -273,8 +296,16 @@ class LifeSignWatch:
             state, silence = self._store.states.get(name), node.silence
             if silence is None or silence.is_denied or silence.confirmed < max(node.moved, oldest):
                 continue
-            if state is not None and _is_unexplained(state) and self._passphrase(state, silence) is None:
+            if state is None or _is_locked_up(node) or self._passphrase(state, silence) is not None:
+                continue
+            if _is_unexplained(state):
                 yield silence
+
+
+def _is_locked_up(node: _Node) -> bool:
+    """Reports from before the last login count for nothing: an overloaded machine prints them too."""
+    has_lasted = node.last_lock_up - max(node.first_lock_up, node.login) >= LOCK_UP
+    return has_lasted and time.monotonic() - node.last_lock_up <= LOCK_UP_PAUSE
 
 
 def _is_unexplained(state: NodeState) -> bool:

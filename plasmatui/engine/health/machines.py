@@ -6,7 +6,7 @@ Their errors are stored, because only a new reading ends one. A restart of the e
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -41,6 +41,7 @@ from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.words import INSTALLED, Health, OperationState, Power, Severity
 from plasmatui.operations.members.monitored import PARTS as PARTS  # released under this module
+from plasmatui.operations.members.worked_on import note_working
 from plasmatui.operations.runner.contract import WIPED
 from plasmatui.text import clean_line
 
@@ -186,9 +187,10 @@ class Machines:
         for id_ in (LOGIN_LOST, NODE_DOWN, POWER_LOST):  # its BMC may be gone for good
             self.report(node, id_, ())
 
-    def services_read(self, node: str) -> None:
+    def services_read(self, node: str, working: Collection[str]) -> None:
         """Note a check of a node's services whose findings have been published."""
         self._services_read[node] = time.time()
+        note_working(self._store.states[node], working, self._memory)
 
     def _was_read_since(self, state: NodeState, since: float) -> bool:
         system = self._store.systems.get(state.name)

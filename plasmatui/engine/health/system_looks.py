@@ -37,7 +37,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import FactsSeen
-from plasmatui.model.evidence import unless_future
+from plasmatui.model.evidence import failed_services, unless_future
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, UNIT_FAILED, JoinSeen, NodeSystem
@@ -394,7 +394,9 @@ class SystemLooks:
         )
         has_fault = system.mirrors or system.file_systems or system.unreached or system.unreadable
         has_failed_unit = self._store.states[node].finding(UNIT_FAILED) is not None
-        if ((has_fault or has_failed_unit) and not stays_unreadable) or other_silence(self._store.states[node]):
+        has_failed_service = bool(failed_services(self._store.states[node]))  # its unit decides the next step
+        is_urgent = (has_fault or has_failed_unit or has_failed_service) and not stays_unreadable
+        if is_urgent or other_silence(self._store.states[node]):
             self._rounds.within(node, AGAIN)
 
     def _login_failed(self, system: NodeSystem, *, refused: bool) -> None:

@@ -41,6 +41,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged, LockChanged, NotesChanged
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.words import Lifecycle
+from plasmatui.operations.members.worked_on import WORKED
 from plasmatui.operations.runner.contract import WIPED
 from plasmatui.operations.runner.due_moves import DUE_MOVES, due_moves, followed_by, names_in
 from plasmatui.operations.runner.node_keys import UNPROVEN_LOGIN, VIRTUAL_CD
@@ -68,6 +69,7 @@ _FOLLOWING: Final = (
     STAGED,
     COMMAND,
     LAST_SCREEN,
+    WORKED,
     RESTARTS,
     ATTEMPTS,
     FOUND,

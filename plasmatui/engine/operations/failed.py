@@ -66,6 +66,10 @@ def _kind(record: OperationRecord) -> str:
     return str(record.order.__struct_config__.tag)
 
 
+def _runs_command(record: OperationRecord) -> bool:
+    return isinstance(record.order, RebootOrder) and bool(record.order.run)
+
+
 def _failure_of(record: OperationRecord) -> FailedOperation:
     failed = [row for row in record.nodes if row.state is OperationState.FAILED]
     return FailedOperation(
@@ -74,16 +78,18 @@ def _failure_of(record: OperationRecord) -> FailedOperation:
         order_words(record.order),
         record.end,
         tuple(replace(row, steps=(), phases=(), basis=None) for row in failed),
-        tuple(row.node for row in failed if _went_back(row)),
+        tuple(row.node for row in failed if _way_back_is(row, PhaseState.DONE)),
         tuple(row.node for row in record.nodes if row.state is OperationState.CANCELLED and not row.disturbed),
         is_retry=bool(record.retry_of),
         retried=tuple(row.node for row in failed_nodes(record)),
-        runs_command=isinstance(record.order, RebootOrder) and bool(record.order.run),
+        runs_command=_runs_command(record),
+        disturbed=tuple(row.node for row in failed if row.disturbed),
+        not_back=tuple(row.node for row in failed if _way_back_is(row, PhaseState.FAILED)),
     )
 
 
-def _went_back(row: NodeRecord) -> bool:
-    return any(each.phase is Phase.GO_BACK and each.state is PhaseState.DONE for each in row.phases)
+def _way_back_is(row: NodeRecord, state: PhaseState) -> bool:
+    return any(each.phase is Phase.GO_BACK and each.state is state for each in row.phases)
 
 
 def _needs_more_than_an_answer(failure: FailedOperation, state: NodeState | None) -> bool:
@@ -101,7 +107,9 @@ def _not_superseded(
         row.node
         for row in later.nodes
         if (row.state is OperationState.DONE or (row.state is OperationState.FAILED and row.steps))
-        and failure.is_superseded_by(kind, words, succeeded=row.state is OperationState.DONE)
+        and failure.is_superseded_on(
+            row.node, kind, words, succeeded=row.state is OperationState.DONE, runs_command=_runs_command(later)
+        )
     }
     if isinstance(later.order, RebootOrder) and later.order.if_needed and not later.order.run:
         only_asked = (row.node for row in later.nodes if not row.disturbed)

@@ -9,15 +9,18 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from msgspec.structs import replace
+
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.model.consequences import GuardName, GuardRefusal
 from plasmatui.model.event import PlansChecked
-from plasmatui.model.evidence import is_cordoned
+from plasmatui.model.evidence import is_in_trouble
 from plasmatui.model.next_step import Run
 from plasmatui.model.node import PlanCheck
 from plasmatui.model.operation import Order
 from plasmatui.model.retries import order_again
+from plasmatui.model.step import Effect
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import without_node
 from plasmatui.report.next_steps import Situation
@@ -55,6 +58,7 @@ class PlanChecks:
 
     Args:
         objections: see `Runner.objections`. cluster: returns its name. heard: whether anybody reads the steps.
+        effects: see `Runner.effects`.
     """
 
     def __init__(
@@ -64,7 +68,9 @@ class PlanChecks:
         objections: Objections,
         cluster: Callable[[], str],
         heard: Callable[[], bool],
+        effects: Callable[[Order, str], tuple[Effect, ...] | None] = lambda _, __: None,
     ) -> None:
+        self._effects = effects
         self._store = store
         self._journal = journal
         self._objections = objections
@@ -105,7 +111,7 @@ class PlanChecks:
         store = self._store
         states = store.states.values()
         is_quiet = not store.failed and not any(
-            each.findings or each.attempts or each.signs.passphrase or is_cordoned(each) for each in states
+            each.findings or each.attempts or is_in_trouble(each) for each in states
         )
         return [] if is_quiet or not self._heard() else situation_of(store, self._cluster()).commands()
 
@@ -116,6 +122,7 @@ class PlanChecks:
 
     async def _check(self, step: Run) -> None:
         nodes = [node for node in step.nodes if node in self._store.states]
+        effects: dict[str, tuple[Effect, ...] | None] = {}
         try:
             order = step.order or await self._order_of_retry(step.retry_of)
             found = (
@@ -123,6 +130,8 @@ class PlanChecks:
                 if isinstance(order, str)
                 else await self._objections(order, nodes)
             )
+            if not isinstance(order, str):
+                effects = {node: self._effects(order, node) for node in nodes}
         except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
             context = {"message": f"the check of `{step.line}`", "exception": error}
             asyncio.get_running_loop().call_exception_handler(context)
@@ -130,7 +139,8 @@ class PlanChecks:
         for node in nodes:
             if (state := self._store.states.get(node)) is not None:
                 others = (each for each in state.plan_checks or () if each.command != step.without_nodes)
-                checks = (*others, self._answer(step.without_nodes, node, found.get(node)))
+                answer = self._answer(step.without_nodes, node, found.get(node))
+                checks = (*others, replace(answer, effects=effects.get(node)))
                 self._store.tell(node, "planner", PlansChecked(tuple(sorted(checks, key=lambda each: each.command))))
 
     async def _order_of_retry(self, number: int) -> Order | str:

@@ -20,6 +20,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
+from plasmatui.model.hazards import HazardKind
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Pace, Plan
 from plasmatui.model.retries import failed_nodes, order_again, order_of_retry, plan_of_retry
 from plasmatui.model.rows import summarized
@@ -354,9 +355,12 @@ class OperationRequests:
     def _overridden(self, body: wire.StartOrder | wire.RetryOperation) -> bool:
         """Check the names of a request's overrides. Return whether it overrides all guards."""
         known = self._runner.guarded_workloads()
-        if strange := [name for name in body.override if name not in known]:
+        if strange := [name for name in body.override if name not in (*known, HazardKind.BUSY)]:
             names = ", ".join(known) or "this inventory has none"
-            text = f"--override takes the name of a Kubernetes, Slurm or Ceph service ({names}), not {strange[0]!r}"
+            text = (
+                f"--override takes `{HazardKind.BUSY}`, or the name of a Kubernetes, Slurm or Ceph service ({names}), "
+                f"not {strange[0]!r}"
+            )
             raise ProblemError("refused", f"{text}; the quorum guard needs --override-quorum CLUSTER")
         typed = body.override_quorum
         if typed and typed != self._cluster():

@@ -31,6 +31,7 @@ from plasmatui.model.event import (
     ServicesSeen,
     StageSeen,
     SystemHeld,
+    UnitsSeen,
     WhyOffSeen,
 )
 from plasmatui.model.facts import WorkloadFacts
@@ -100,6 +101,7 @@ def describe(before: NodeState, event: Event) -> str:
             | PlansChecked()
             | RunningFlagsSeen()
             | WhyOffSeen()
+            | UnitsSeen()
             | RaftRemovalSeen()
         ):
             text = ""  # for the journal alone

@@ -28,6 +28,7 @@ from plasmatui.model.event import (
     RaftRemovalSeen,
     StageSeen,
     SystemHeld,
+    UnitsSeen,
     WhyOffSeen,
 )
 from plasmatui.model.facts import NodeFacts
@@ -137,6 +138,8 @@ def _apply(state: NodeState, event: Event) -> NodeState:
             return _different(state, signs=payload.signs)
         case WhyOffSeen() if state.power.value is Power.OFF:
             return _different(state, why_off=payload.why_off)
+        case UnitsSeen():
+            return _different(state, units_down=payload.down)
         case PlansChecked():
             return _different(state, plan_checks=payload.checks)
         case LockChanged():

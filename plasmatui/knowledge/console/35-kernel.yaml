@@ -48,6 +48,12 @@ rules:
     code: rootfs
     example: 'VFS: Unable to mount root fs on unknown-block(0,0)'
 
+  # Printed only if the kernel halts: not before a reboot, and not if a crash kernel has taken over.
+  - signal: panic
+    match: 'end Kernel panic - not syncing: (?P<text>.*?)(?: \]---)?$'
+    code: halted
+    example: '[    1.2] ---[ end Kernel panic - not syncing: Fatal exception in interrupt ]---'
+
   - signal: panic
     match: 'Kernel panic(?: - not syncing)?:? (?P<text>.*?)(?: \]---)?$'
     example: '[    1.1] Kernel panic - not syncing: System is deadlocked on memory'

@@ -21,12 +21,23 @@ REPLACE = Act(
 class RecoverOrder(BaseOrder, frozen=True, tag="recover"):
     """Find out what is wrong with nodes, and repair them.
 
-    Tries these steps until the node works: switch on, start failed units, reboot, roll back to the previous system. A
-    rollback that does not help is undone. Power is cut only if the machine is dead. Nothing is wiped.
+    A node that is down is switched on, unlocked or restarted, until its system runs. Power is cut only if the machine
+    is dead. Nothing is wiped.
+
+    On a node that runs, it starts the units that do not run, and then reboots it. Such nodes are rebooted one at a
+    time, and no other follows if that has not helped. Last, it tries the previous system, unless the service has worked
+    on the present one. A rollback that does not help is undone.
 
     If the node no longer boots, the network installer (on a rented server, the hoster's rescue system) selects the last
     good generation for one boot. That generation stays if the node is then healthy.
     """
+
+    reboots: Annotated[
+        bool, Option("--no-reboot", "Only start the units that do not run. This needs no quorum.", title="may reboot")
+    ] = True
+
+    def brief(self) -> str:
+        return "recover" if self.reboots else "recover --no-reboot"
 
 
 @order(REPLACE, level=3, role=Role.ADMIN, letter="r", choice="replace a dead node", loss="Wipes disks.")

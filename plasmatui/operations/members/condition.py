@@ -1,35 +1,35 @@
-"""Asks a node, its BMC and its clusters for the evidence on which `recover` acts."""
+"""Takes fresh readings of a node, its BMC and its clusters for `recover`. `evidence_of` judges them."""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Collection
-from dataclasses import dataclass, field, replace
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from msgspec import structs
-
 from plasmatui.bmc.controller import BmcError
-from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
-from plasmatui.model.diagnosis import Boot, Cause, Evidence, Installer, diagnose
-from plasmatui.model.evidence import evidence_of, failed_workloads, restarts_after_crash
+from plasmatui.model.diagnosis import Cause, Evidence, Installer, causes_of
+from plasmatui.model.event import UnitsSeen
+from plasmatui.model.evidence import Readings, evidence_of, failed_workloads, restarts_after_crash
 from plasmatui.model.expected import Expected
-from plasmatui.model.health import IN_INSTALLER, UNIT_FAILED, is_no_member
+from plasmatui.model.health import IN_INSTALLER, UNIT_FAILED, GroupState, ServiceState
 from plasmatui.model.judgement import Fault, judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
 from plasmatui.model.repairs import TREATMENTS
 from plasmatui.model.repairs import Repair as Repair  # released under this module
+from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.words import Health, Power
 from plasmatui.nix import loader
 from plasmatui.nix.fallback import system_of_entry
-from plasmatui.operations.install.joining import groups_of, services_of
+from plasmatui.operations.install.joining import groups_of
 from plasmatui.operations.members import hosters_rescue
-from plasmatui.operations.members.membership import groups_now
-from plasmatui.operations.members.silence import Life, Signs, is_booting, signs_of
+from plasmatui.operations.members.service_units import service_units, units_down
+from plasmatui.operations.members.silence import Life, signs_of
+from plasmatui.operations.members.worked_on import has_worked_on_system
 from plasmatui.operations.runner.down import is_seen_down
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
@@ -38,7 +38,7 @@ from plasmatui.operations.update.known_marks import known_marks
 from plasmatui.remote.batch import ask_batch
 from plasmatui.remote.facts import FACTS_ARGV
 from plasmatui.remote.unit_endings import without_idle_gettys
-from plasmatui.remote.units import is_ignored, read_units
+from plasmatui.remote.units import read_units
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
@@ -67,6 +67,8 @@ class Condition:
         down_voters: other voters that are seen to be down, while a group of the node has no leader.
         faults: what monitoring has found and no restart fixes, such as a dead disk.
         unit_faults: what monitoring last said of its units. One that crashes in a loop runs at most moments.
+        why_off: what its BMC says about that, as a sentence; "" if it is not off.
+        has_worked: a service that fails has worked on the present system, whose data an older one may not read.
     """
 
     evidence: Evidence = field(default_factory=Evidence)
@@ -80,6 +82,8 @@ class Condition:
     down_voters: tuple[str, ...] = ()
     faults: tuple[str, ...] = ()
     unit_faults: tuple[str, ...] = ()
+    why_off: str = ""
+    has_worked: bool = False
 
     @property
     def accepts_login(self) -> bool:
@@ -88,7 +92,7 @@ class Condition:
     @property
     def serves(self) -> bool:
         """Whether its system and its services run, and its raft groups report no problem."""
-        return self.accepts_login and not self.evidence.has_failed_service
+        return self.accepts_login and not self.evidence.has_failed_service and not self.missed
 
     @property
     def works(self) -> bool:
@@ -97,18 +101,28 @@ class Condition:
 
     @property
     def cause(self) -> Cause | None:
-        """Its diagnosis, or None if nothing is left that a restart could concern."""
-        return None if self.works and not self.evidence.default_is_broken else diagnose(self.evidence)
+        """Its diagnosis. None if it works, and no repair concerns what is left, such as a dead disk."""
+        causes = (each for each in causes_of(self.evidence) if not TREATMENTS[each].is_beside_repairs)
+        cause = next(causes, None)
+        return None if cause is None or (self.works and not self._repairs_of(cause)) else cause
+
+    def _repairs_of(self, cause: Cause) -> tuple[Repair, ...]:
+        is_impossible = {Repair.RESTART: not self.units, Repair.ROLLBACK: self.has_worked}
+        return tuple(each for each in TREATMENTS[cause].repairs if not is_impossible.get(each))
+
+    @property
+    def repairs(self) -> tuple[Repair, ...]:
+        """What may be tried against its cause, from the smallest."""
+        return () if (cause := self.cause) is None else self._repairs_of(cause)
 
     def untried_repair(self, tried: Collection[Repair] = ()) -> Repair | None:
-        """Return the first repair of its cause that was not tried yet. Only units that do not run can be started."""
-        repairs = () if self.cause is None else TREATMENTS[self.cause].repairs
-        possible = (each for each in repairs if each is not Repair.RESTART or self.units)
-        return next((each for each in possible if each not in tried), None)
+        return next((each for each in self.repairs if each not in tried), None)
 
     def lines(self) -> tuple[str, ...]:
         """Return the condition in words, one problem per line."""
         found = [f"power: {self.power}" + (f" ({self.bmc})" if self.bmc else "")]
+        if self.why_off:
+            found.append(self.why_off)
         if self.boot:
             found.append(f"boot: {self.boot}")
         if self.evidence.waits_for_passphrase:
@@ -126,54 +140,46 @@ class Condition:
         return tuple(found)
 
 
-async def observe(node: str, site: Site, *, with_storage: bool = True) -> Condition:
+async def observe(node: str, site: Site, *, with_storage: bool = True, stopped_boot: str = "") -> Condition:
     """Query BMC, node, services and raft groups at the same time. Raises nothing: missing answers are part of the
-    result. `with_storage`: if something is to be started, let monitoring check first that its storage is there."""
-    (power, bmc), (ssh, units, stopped), ill, groups = await asyncio.gather(
-        _power(node, site), _units(node, site), _services(node, site), groups_now(site)
+    result.
+
+    Args:
+        with_storage: if something is to be started, let monitoring check first that its storage is there.
+        stopped_boot: why a boot that was just waited for has stopped. After a panic, the next one may have begun.
+    """
+    (power, bmc), (ssh, units), _ = await asyncio.gather(
+        _power(node, site), _units(node, site), site.monitoring.read_services(node)
     )
-    missed, is_removed = _missed(groups, node, groups_of(node, site))
-    # A cluster that does not answer takes a minute, so it is asked before the signs of life and the boot are read.
-    is_vouched_for = bool(ssh) and await _is_seen_working(node, site, groups)
-    signs = Signs(Life.ANSWERS)
-    if ssh and not site.state(node).in_rescue:
-        signs = await signs_of(node, site)
-    if ssh and signs.life is not Life.ANSWERS:
-        site.monitoring.login_failed(
-            node,
-            refuses_connections=signs.refuses_connections,
-            is_denied=signs.life is Life.LOCKED,
-            is_in_initrd=signs.life is Life.PASSPHRASE,
-        )
-    if not ssh:
+    services = _asked_services(node, site)
+    failed = frozenset(each.service for each in services if each.has_failed)
+    missed = _missed(site.groups(), node, groups_of(node, site))
+    if ssh:
+        await _read_signs_of_life(node, site, power)
+    else:
         site.monitoring.login_worked(node)
-    if not ssh and with_storage and (units or ill or missed):
-        await site.monitoring.read_system(node)
-    installer = await _installer(node, site) if ssh and power is not Power.OFF else Installer.NONE
-    voters = await down_voters(node, site, groups)
-    boot = why_boot_stopped(node, site) if installer is Installer.NONE else ""
-    state = site.state(node)
-    known = evidence_of(state, site.groups(), time.time(), is_rented=hosters_rescue.applies_to(node, site))
-    evidence = replace(
-        known,
-        expected=_expected(state),
-        signs=structs.replace(state.signs, answers=bool(ssh) and signs.life in (Life.LOCKED, Life.RUNS)),
-        has_bmc=not bmc,
-        is_off=power is Power.OFF,
-        boot=Boot.STOPPED if boot else Boot.RUNNING if is_booting(node, site) else known.boot,
-        installer=installer,
-        keeps_restarting=False,  # no reason to leave it down
+        if with_storage and (failed or missed or units != UnitsDown()):
+            await site.monitoring.read_system(node)
+        site.ledger.tell(node, "ssh", UnitsSeen(units))
+    is_in_rescue = site.state(node).in_rescue
+    may_be_hosters = bool(ssh) and power is not Power.OFF and not is_in_rescue
+    shows_other_host_key = may_be_hosters and await hosters_rescue.may_run(node, site)
+    has_no_system = is_in_rescue or shows_other_host_key
+    boot = "" if has_no_system or not ssh else why_boot_stopped(node, site) or stopped_boot
+    readings = Readings(
+        expected=_expected(site.state(node)),
+        power=None if bmc else power,
         accepts_login=not ssh,
-        is_vouched_for=is_vouched_for,
+        failed_services=failed.union(units.of_services),
+        has_failed_unit=bool(units.others),
+        boot_has_stopped=bool(boot),
+        shows_other_host_key=shows_other_host_key,
         default_is_broken=not ssh and await _default_is_broken(node, site),
-        was_removed_from_raft=is_removed,
-        lacks_voters=bool(voters) and not stopped,
-        is_left_cordoned=False,  # that is for `undrain`
-        has_failed_service=bool(ill or missed or stopped),
-        has_failed_unit=bool(units),
     )
-    faults = judge(state).faults
-    workloads = failed_workloads(state)
+    state, is_rented = site.state(node), hosters_rescue.applies_to(node, site)
+    evidence = evidence_of(state, site.groups(), time.time(), is_rented=is_rented, readings=readings)
+    unwell = [each for each in services if each.status is not Health.OK]
+    faults, workloads = judge(state).faults, failed_workloads(state)
     lasting = (
         each for each in faults if each.verdict is Verdict.NEEDS_PART or (each.part and each.part.name in workloads)
     )
@@ -182,14 +188,46 @@ async def observe(node: str, site: Site, *, with_storage: bool = True) -> Condit
         power=power,
         bmc=bmc,
         boot=boot,
-        ssh=_INSTEAD_OF_SSH.get(installer, ssh),
-        units=units,
-        ill=ill,
+        ssh=ssh and _INSTEAD_OF_SSH.get(evidence.installer, ssh),
+        units=tuple(sorted((*units.of_services, *units.others))),
+        ill=tuple(f"{each.service} {each.status}: {each.message}" for each in unwell),
         missed=missed,
-        down_voters=voters,
+        down_voters=await down_voters(node, site, site.groups()),
         faults=tuple(map(_describe, lasting)),
         unit_faults=tuple(_describe(fault) for fault in faults if fault.finding.id == UNIT_FAILED),
+        why_off=state.why_off.sentence() if evidence.is_off and state.why_off is not None else "",
+        has_worked=has_worked_on_system(state, _names_of_failing(node, site, failed, units), site.memory),
     )
+
+
+async def _read_signs_of_life(node: str, site: Site, power: Power) -> None:
+    """Let monitoring know what a node without a login shows."""
+    if power is Power.OFF:
+        await site.monitoring.read_why_off(node)
+    # A cluster that does not answer takes a minute, so it is asked before the signs of life and the boot are read.
+    await site.workloads.facts_of((node,))
+    if site.state(node).in_rescue:
+        return
+    signs = await signs_of(node, site)
+    if signs.life is not Life.ANSWERS:
+        site.monitoring.login_failed(
+            node,
+            refuses_connections=signs.refuses_connections,
+            is_denied=signs.life is Life.LOCKED,
+            is_in_initrd=signs.life is Life.PASSPHRASE,
+        )
+
+
+def _asked_services(node: str, site: Site) -> tuple[ServiceState, ...]:
+    known = site.services(node)
+    return tuple(each for each in (known.services if known is not None else ()) if each.askable)
+
+
+def _names_of_failing(node: str, site: Site, failed: Collection[str], units: UnitsDown) -> set[str]:
+    """Return the services that fail their check, do not run, or that their raft group misses."""
+    of_units = (name for name, each in site.inventory().services.items() if each.unit_name in units.of_services)
+    groups = (group for group in site.groups() if _missed((group,), node, groups_of(node, site)))
+    return {*failed, *of_units, *(group.name for group in groups)}
 
 
 def _expected(state: NodeState) -> Expected:
@@ -199,23 +237,7 @@ def _expected(state: NodeState) -> Expected:
     return Expected.RESCUE if is_rescue else Expected.SERVING
 
 
-async def _installer(node: str, site: Site) -> Installer:
-    if site.state(node).in_rescue:
-        return Installer.SEEN
-    if await hosters_rescue.may_run(node, site):
-        return Installer.OF_HOSTER
-    return evidence_of(site.state(node), (), time.time()).installer
-
-
-async def _is_seen_working(node: str, site: Site, groups: tuple[RaftGroup, ...]) -> bool:
-    members = (group.member(node) for group in groups)
-    if any(member is not None and member.healthy for member in members):
-        return True
-    workloads = await site.workloads.facts_of((node,))
-    return any(each.ready for each in workloads[node])
-
-
-async def down_voters(node: str, site: Site, groups: tuple[RaftGroup, ...]) -> tuple[str, ...]:
+async def down_voters(node: str, site: Site, groups: Sequence[RaftGroup | GroupState]) -> tuple[str, ...]:
     """Return the other voters that are seen to be down, if a raft group of the node has no leader."""
     leaderless = {group.name for group in groups if not group.leader} & set(groups_of(node, site))
     if not leaderless:
@@ -263,41 +285,22 @@ def why_boot_stopped(node: str, site: Site) -> str:
     return f"stopped after {boot.reached or 'the beginning'}: {cause}"
 
 
-async def _units(node: str, site: Site) -> tuple[str, tuple[str, ...], bool]:
-    """Return why the node does not answer, its units that should run but do not, and whether one is the profile's."""
-    known = site.inventory().services
-    names = [known[service].unit_name for service in services_of(node, site) if service in known]
-    own = [name for name in names if name != NO_UNIT]
+async def _units(node: str, site: Site) -> tuple[str, UnitsDown]:
+    """Return why the node does not answer, and its units that should run but do not."""
     try:
         host = site.hosts().system(node)
-        units = await without_idle_gettys(host, await read_units(host, own, LOOK_LIMIT))
+        units = await read_units(host, service_units(site.inventory(), node), LOOK_LIMIT)
+        return "", units_down(await without_idle_gettys(host, units), site.inventory(), node)
     except CommandError as error:
-        return clean_line(error.message), (), False
-    states = {name: unit for name in own if (unit := units.get(name)) is not None}
-    stopped = {name for name, unit in states.items() if unit.active in ("failed", "inactive") or unit.crashed}
-    failed = {name for name in units.failed if not is_ignored(name, site.inventory().policy.ignore_units)}
-    return "", tuple(sorted(failed | stopped)), bool(stopped)
+        return clean_line(error.message), UnitsDown()
 
 
-async def _services(node: str, site: Site) -> tuple[str, ...]:
-    from plasmatui.cluster.health import HealthChecks
-
-    seen = await HealthChecks(site.cluster()).node(node)
-    return tuple(
-        f"{each.service} {each.status}: {each.message}"
-        for each in seen
-        if each.askable and each.status is not Health.OK
-    )
-
-
-def _missed(groups: tuple[RaftGroup, ...], node: str, votes: tuple[str, ...]) -> tuple[tuple[str, ...], bool]:
+def _missed(groups: Sequence[GroupState], node: str, votes: Collection[str]) -> tuple[str, ...]:
     found: list[str] = []
-    lost = False
     for group in groups:
-        member = group.member(node)
+        member = next((each for each in group.members if each.node == node), None)
         if member is None and group.name in votes:
             found.append(f"{group.name}: it is no member" if group.leader else f"{group.name}: it has no leader")
-            lost = lost or is_no_member(node, group.leader, (each.node for each in group.members))
         elif member is not None and not member.healthy:
             found.append(f"{group.name}: {member.condition}")
-    return tuple(found), lost
+    return tuple(found)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import dataclasses
+from collections.abc import AsyncIterator
 from functools import partial
+from typing import assert_never
 
 import msgspec
 
@@ -13,7 +14,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster.calls import members_calls
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import CommandError
-from plasmatui.model.diagnosis import Boot, Cause, Installer
+from plasmatui.model.diagnosis import Cause, Installer
 from plasmatui.model.operation import NodePlan, Order, RecoverOrder, Step
 from plasmatui.model.repairs import TREATMENTS, Repair
 from plasmatui.model.step import Effect, Phase
@@ -45,7 +46,7 @@ from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError, 
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.plans import is_off
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.rolling import LeftOutError, in_maintenance, out_steps, was_drained
+from plasmatui.operations.runner.rolling import TURN_LIMIT, LeftOutError, in_maintenance, out_steps, was_drained
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.usage import note_host_keys
@@ -69,7 +70,7 @@ RESTART_LIMIT = 300.0
 QUIET_WAITS = 2
 """How often a node is waited for. One that gives a sign during the first wait gets its whole time again."""
 
-_SILENCES = (Cause.BOOTING, Cause.BOOT, Cause.SILENT)
+_OF_RUNNING_SYSTEM = frozenset((Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK))
 _FIRST_STEPS = {Repair.REBOOT: "read-boot", Repair.ROLLBACK: "read-generations", Repair.LAST_GOOD: last_good.FIRST_STEP}
 
 _METHOD = Method(RebootRule.AUTO, True, SETTLE, confirm=90, purpose=Purpose.ATTEMPT, lifecycle=Lifecycle.ROLLING_BACK)
@@ -79,7 +80,22 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps: observe the node, then try each action from the smallest, until the node is healthy."""
     ssh = f"ssh {node} "
     looks = "; ".join(("power; SSH; failed units; GET /health of each", *members_calls(site.inventory())))
-    units = "those that do not run"
+    diagnose = Step("diagnose", "Check what is wrong with it", looks, DIAGNOSE_LIMIT, phase=Phase.PREPARE)
+    start_units = (
+        Step(
+            "restart-units",
+            "Start the units that do not run",
+            f"{ssh}systemctl restart UNITS (those that do not run)",
+            RESTART_LIMIT,
+            precondition="SSH answers, and some units do not run",
+            effect=Effect.STARTS_SERVICE,
+            phase=Phase.RUN,
+            repeatable=True,
+        ),
+        _see("see-restart-units", "Check its health", SETTLE),
+    )
+    if not order.reboots:
+        return (diagnose, *start_units)
     on, cycle = (_described(node, site, action) for action in (PowerAction.ON, PowerAction.CYCLE))
     power_on = (
         Step(
@@ -103,20 +119,10 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
     )
     by_bmc = ", or else by the power button. Cut the power only if the node is dead" if cycle else ""
     own = (
-        Step("diagnose", "Check what is wrong with it", looks, DIAGNOSE_LIMIT, phase=Phase.PREPARE),
+        diagnose,
         *(power_on if on else ()),
         *((unlock,) if can_unlock(site.inventory(), node) else ()),
-        Step(
-            "restart-units",
-            "Start the units that do not run",
-            f"{ssh}systemctl restart UNITS ({units})",
-            RESTART_LIMIT,
-            precondition="SSH answers, and some units do not run",
-            effect=Effect.STARTS_SERVICE,
-            phase=Phase.RUN,
-            repeatable=True,
-        ),
-        _see("see-restart-units", "Check its health", SETTLE),
+        *start_units,
         Step(
             "wait-silence",
             f"Wait until it has been silent for {SILENCE / 60:.0f} minutes, unless its console shows that it is dead",
@@ -124,6 +130,14 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
             SILENCE + DIAGNOSE_LIMIT,
             precondition="nothing of it answers",
             phase=Phase.REBOOT,
+        ),
+        Step(
+            "wait-others",
+            "Wait until no other running node is being rebooted, and go on only if that has helped them",
+            "-",
+            TURN_LIMIT,
+            precondition="its system runs",
+            effect=Effect.QUEUES,
         ),
         *out_steps(_METHOD, node, site),
         Step(
@@ -145,7 +159,7 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
     )
     previous = (target_step(node), pin_step(node), *change_steps(_METHOD, node, site))
     ids = {step.id for step in own}
-    only = "a reboot did not help, and SSH answers"
+    only = "a reboot did not help, and the service has never worked on this generation"
     return (
         *own,
         *(
@@ -180,10 +194,10 @@ def _described(node: str, site: Site, action: PowerAction) -> str:
 
 async def look(order: RecoverOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add to each plan what is wrong with the node and what would be tried first. Leave out healthy nodes."""
-    return order, tuple(await asyncio.gather(*(_look(plan, site) for plan in plans)))
+    return order, tuple(await asyncio.gather(*(_look(order, plan, site) for plan in plans)))
 
 
-async def _look(plan: NodePlan, site: Site) -> NodePlan:
+async def _look(order: RecoverOrder, plan: NodePlan, site: Site) -> NodePlan:
     node = plan.node
     now = await observe(node, site)
     is_down = now.power is not Power.OFF and not now.evidence.lives and now.cause is not Cause.RESCUE
@@ -196,18 +210,23 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
         return NodePlan(node, skipped=f"{text} If it has a system, run `plasmatui power on {node}`.")
     if now.cause is None:
         text = f"{node}: it is healthy, so there is nothing to recover."
-        if faults := (*now.faults, *now.unit_faults):
+        if faults := (*now.faults, *now.unit_faults, *now.ill):
             text = f"{node}: its system and services run. {_beyond_restarts(faults)}"
         return NodePlan(node, skipped=" ".join((text, *_left_out(node, site))))
-    repair = now.untried_repair()
-    outlook = (
-        f"nothing can be done: {_by_hand(node, now)}" if repair is None else f"suggested: {_describe(repair, now)}"
-    )
-    for line in (*now.lines(), outlook):
+    repairs = [each for each in now.repairs if order.reboots or each is Repair.RESTART]
+    for line in (*now.lines(), *_outlook(node, now, repairs)):
         plan = with_note(plan, f"{node}: {line}")
-    if repair in (Repair.POWER_ON, Repair.REBOOT) and not now.accepts_login:
+    if not now.accepts_login and not {Repair.POWER_ON, Repair.REBOOT}.isdisjoint(repairs):
         plan = with_note(plan, await _about_last_good(node, site))
     return with_note(plan, _new_hardware(node, site, now))
+
+
+def _outlook(node: str, now: Condition, repairs: list[Repair]) -> tuple[str, ...]:
+    """Return the first act, and the largest one that may follow."""
+    if not repairs:
+        return (f"nothing can be done: {_by_hand(node, now)}",)
+    first = f"suggested: {_describe(repairs[0], now)}"
+    return (first, f"if nothing less helps: {_describe(repairs[-1], now)}") if repairs[1:] else (first,)
 
 
 def _seems_blank(node: str, site: Site, now: Condition) -> bool:
@@ -240,7 +259,8 @@ async def _about_last_good(node: str, site: Site) -> str:
 
 def _new_hardware(node: str, site: Site, now: Condition) -> str:
     """Return the way back for a silent node. From outside, a new card looks like any other dead network."""
-    has_dead_network = now.cause in (Cause.SILENT, Cause.NEVER_SEEN, Cause.OUT_OF_REACH, Cause.BOOTING, Cause.POWER)
+    has_dead_network = now.cause in (Cause.SILENT, Cause.NEVER_SEEN, Cause.OUT_OF_REACH, Cause.BOOTING)
+    has_dead_network |= now.evidence.is_off
     has_dead_network |= now.cause is Cause.LOGIN and not now.evidence.signs.answers
     needs_console = hosters_rescue.applies_to(node, site)
     return way_back(node, site) if has_dead_network and not needs_console else ""
@@ -263,7 +283,7 @@ def _describe(repair: Repair, now: Condition) -> str:
         Repair.POWER_ON: "switching it on",
         Repair.UNLOCK: "entering its disk's passphrase, from the secrets or on its console",
         Repair.RESTART: "starting its units",
-        Repair.REBOOT: "a boot",
+        Repair.REBOOT: "a drain and a reboot" if now.accepts_login else "a boot",
         Repair.ROLLBACK: "a rollback to its previous generation",
         Repair.LAST_GOOD: "a boot of its last good generation",
     }[repair]
@@ -271,7 +291,8 @@ def _describe(repair: Repair, now: Condition) -> str:
 
 def _by_hand(node: str, now: Condition) -> str:
     """Return the cause for which no repair is left, and what a person can do."""
-    assert now.cause is not None
+    if now.cause is None:
+        return "; ".join(now.missed)  # as during an election
     treatment = TREATMENTS[now.cause]
     fact = treatment.fact
     if now.cause is Cause.UNIT and now.units:
@@ -279,16 +300,19 @@ def _by_hand(node: str, now: Condition) -> str:
     return f"{fact} {treatment.by_hand}".replace("NODE", node).rstrip(". ")
 
 
-@does(RecoverOrder, steps, bmc=False, look=look, revives=True)
+@does(RecoverOrder, steps, bmc=False, look=look, revives=True, decides=True)
 async def recover(work: NodeWork, order: RecoverOrder) -> None:
     """Repair the node.
 
     Raises:
         NodeFailedError: "not-recovered", with what is wrong and what to do next.
     """
+    was_down = bool(work.recall("diagnose", bool))  # as an earlier engine has found it
     now = await work.look("diagnose", lambda: observe(work.node, work.site))
+    was_down = was_down or not now.accepts_login
+    work.keep("diagnose", was_down)
     _tell(work, now)
-    first_cause = now.cause
+    was_serving = now.serves
     tried: set[Repair] = set()
     for repair in (each for each in Repair if work.is_planned(f"see-{each}")):
         if work.history.was_done(f"see-{repair}") and not work.history.was_begun(f"see-{repair}"):
@@ -296,31 +320,38 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
         elif work.history.was_done(f"see-{repair}"):
             tried.add(repair)
             work.done_before(f"see-{repair}")
-        elif now.untried_repair(tried) is repair or _halfway(work, repair):
-            now = await _tried(work, repair, now, tried)
+        elif _next_repair(now, tried, was_down=was_down) is repair or _halfway(work, repair):
+            now = await _tried(work, order, repair, now, tried)
         else:
             _skip(work, repair, "it is healthy" if now.works else "it would not help")
     done = ", ".join(each for each in Repair if each in tried)
-    if now.cause is None or (now.serves and _was_outage(first_cause) and not now.evidence.default_is_broken):
+    # Once it does its work again, a failed unit beside that does not make the repair a failure.
+    is_back = not was_serving and not now.evidence.default_is_broken
+    if now.serves and (now.cause is None or is_back):
         _succeed(work, now, done)
         return
-    raise NodeFailedError("not-recovered", _why_not_recovered(work, now, tried, done), now.lines())
+    reason = _why_not_recovered(work, order, now, _next_repair(now, tried, was_down=was_down))
+    if was_down and now.accepts_login and not now.serves:
+        text = f"{work.node} runs its system again after {done or 'the check'}, and is not restarted further. {reason}"
+    else:
+        text = f"{work.node} is still unhealthy after {done or 'the check'}. {reason}"
+    raise NodeFailedError("not-recovered", text, now.lines())
 
 
-def _was_outage(cause: Cause | None) -> bool:
-    """Whether a node did no work. Once it does again, a failed unit beside that does not make the repair a failure."""
-    return cause is not None and (cause.precedes(Cause.LOST_STORAGE) or cause is Cause.SERVICE)
+def _next_repair(now: Condition, tried: set[Repair], *, was_down: bool) -> Repair | None:
+    """A repair of power or boot ends when the system runs. Its services may only be slow."""
+    return now.untried_repair(tried | _OF_RUNNING_SYSTEM if was_down and now.accepts_login else tried)
 
 
-def _why_not_recovered(work: NodeWork, now: Condition, tried: set[Repair], done: str) -> str:
-    after = now.untried_repair(tried)
-    if after is Repair.LAST_GOOD and not work.is_planned("see-last-good"):
+def _why_not_recovered(work: NodeWork, order: RecoverOrder, now: Condition, untried: Repair | None) -> str:
+    text = _by_hand(work.node, now)
+    if untried is Repair.LAST_GOOD and order.reboots and not work.is_planned("see-last-good"):
         why = last_good.why_impossible(work.node, work.site) or "its boot device cannot be set"
-        return f"{work.node} does not boot, and no other generation can be tried, because {why}. {last_good.BY_HAND}"
-    reason = _by_hand(work.node, now)
-    if after is not None:  # its step came before the one that led to it, or the node has no means for it
-        reason = f"This operation has not tried {_describe(after, now)}"
-    text = f"{work.node} is still unhealthy after {done or 'the check'}. {reason}"
+        return f"It does not boot, and no other generation can be tried, because {why}. {last_good.BY_HAND}"
+    if untried is not None and order.reboots:  # its step came before the one that led to it, or has no means
+        text = f"This operation has not tried {_describe(untried, now)}"
+    elif now.has_worked and work.history.begun("read-boot"):
+        text += ". It has worked on this generation, so an older one was not activated on its data"
     if way := _new_hardware(work.node, work.site, now):
         text += f". {way}"
     if not work.site.state(work.node).holds_system:
@@ -332,7 +363,7 @@ def _succeed(work: NodeWork, now: Condition, done: str) -> None:
     state = "well"
     remarks = [last_good.outcome(work), *_left_out(work.node, work.site)]
     failed_units = (f"units that do not run: {', '.join(now.units)}",) if now.units else ()
-    if faults := (*now.faults, *failed_units):
+    if faults := (*now.faults, *failed_units, *now.ill):
         state = "running"
         remarks.append(_beyond_restarts(faults))
     work.update(after=f"{state} after: {done}" if done else state, message=" ".join(filter(None, remarks)))
@@ -344,7 +375,7 @@ def _halfway(work: NodeWork, repair: Repair) -> bool:
     return work.history.was_begun(first) or (repair is not Repair.ROLLBACK and work.history.was_begun(repair))
 
 
-async def _tried(work: NodeWork, repair: Repair, now: Condition, tried: set[Repair]) -> Condition:
+async def _tried(work: NodeWork, order: RecoverOrder, repair: Repair, now: Condition, tried: set[Repair]) -> Condition:
     """Run one repair unless its reason goes away first, and add it to `tried`. Return the node's condition then."""
     latest = now
 
@@ -352,13 +383,13 @@ async def _tried(work: NodeWork, repair: Repair, now: Condition, tried: set[Repa
         nonlocal latest
         latest = await observe(work.node, work.site)
         is_same = latest.untried_repair(tried) is repair and latest.accepts_login == now.accepts_login
-        if is_same and (repair is not Repair.REBOOT or latest.cause not in _SILENCES or await _may_restart(work)):
+        if is_same and (repair is not Repair.REBOOT or latest.accepts_login or await _may_restart(work)):
             return ""
         return "it is healthy again" if latest.cause is None else _by_hand(work.node, latest)
 
     try:
         with contextlib.nullcontext() if _halfway(work, repair) else work.provided(why_not):
-            after = await _repaired(work, repair, now)
+            after = await _repaired(work, order, repair, now)
     except NotNeededError as error:
         _skip(work, repair, without_node(error.message, work.node))
         _tell(work, latest)
@@ -374,23 +405,31 @@ async def _may_restart(work: NodeWork) -> bool:
     return work.site.monitoring.quiet_for(work.node) >= SILENCE
 
 
-async def _repaired(work: NodeWork, repair: Repair, now: Condition) -> Condition:
+async def _repaired(work: NodeWork, order: RecoverOrder, repair: Repair, now: Condition) -> Condition:
     """Run one action, then observe the node again."""
-    if repair is Repair.REBOOT:
-        return await _reboot(work, now)
-    if repair is Repair.UNLOCK:
-        return await _see_result(work, repair, "")
-    if repair is Repair.POWER_ON:
-        await work.act("power-on", lambda: _power_on(work))
-    elif repair is Repair.RESTART:
-        await work.act("restart-units", lambda: _restart(work, now.units))
-    elif now.cause is Cause.BROKEN_DEFAULT and not _halfway(work, repair):
-        await last_good.keep_running(work)
-    elif repair is Repair.LAST_GOOD:
-        await last_good.boot_last_good(work)
-    else:
-        await _try_previous(work)
-    return await _see_result(work, repair, "" if repair is Repair.POWER_ON else None)
+    match repair:
+        case Repair.POWER_ON:
+            await work.act("power-on", lambda: _power_on(work))
+        case Repair.UNLOCK:
+            pass  # the wait for its boot does that
+        case Repair.RESTART:
+            await work.act("restart-units", lambda: _restart(work, _units_to_start(order, now)))
+        case Repair.REBOOT:
+            return await _reboot(work, now)
+        case Repair.ROLLBACK:
+            await _try_previous(work)
+        case Repair.LAST_GOOD if now.cause is Cause.BROKEN_DEFAULT and not _halfway(work, repair):
+            await last_good.keep_running(work)
+        case Repair.LAST_GOOD:
+            await last_good.boot_last_good(work)
+        case _:
+            assert_never(repair)
+    return await _see_result(work, repair, "" if repair in (Repair.POWER_ON, Repair.UNLOCK) else None)
+
+
+def _units_to_start(order: RecoverOrder, now: Condition) -> tuple[str, ...]:
+    """As the step for a failed service, `--no-reboot` repeats no job that has failed beside it."""
+    return now.units if order.reboots else now.evidence.units_down.of_services or now.units
 
 
 async def _see_result(work: NodeWork, repair: Repair, former_boot: str | None) -> Condition:
@@ -417,16 +456,33 @@ async def _reboot(work: NodeWork, now: Condition) -> Condition:
                 work.skip("reboot", "it has come up by itself")
                 return await _see_result(work, Repair.REBOOT, None)
             require_restartable(work, signs)
-            if signs.life is not Life.DEAD:  # its neighbours may not have been asked, if nobody watches
-                await work.site.monitoring.have_others_fallen_silent(work.node)
             await work.act("reboot", lambda: restart_by_bmc(work, signs))
         return await _see_result(work, Repair.REBOOT, "")
-    async with in_maintenance(work, _METHOD, insist=False):
+    async with _alone(work, is_resumed=resumed), in_maintenance(work, _METHOD, insist=False, asks=True):
         boot = await work.remember("read-boot", lambda: read_boot_id(work), str)
         await work.act("reboot", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot))
+        work.one_at_a_time.stopped_by = work.node  # until it is seen to have helped
         now = await _see_result(work, Repair.REBOOT, boot)
+        if now.serves or now.cause is Cause.OTHER_VOTERS:
+            work.one_at_a_time.stopped_by = ""
     work.uncommit()
     return now
+
+
+@contextlib.asynccontextmanager
+async def _alone(work: NodeWork, *, is_resumed: bool) -> AsyncIterator[None]:
+    """Reboot running nodes one at a time. If that does not help one, their cause is likely one that they share.
+
+    Raises:
+        NodeFailedError: "not-recovered": it has not helped another node.
+    """
+    shared = work.one_at_a_time
+    async with contextlib.AsyncExitStack() as turn:
+        await work.look("wait-others", lambda: turn.enter_async_context(shared.lock))
+        if shared.stopped_by and not is_resumed:
+            text = f"{work.node} was not rebooted, because that has not helped {shared.stopped_by}"
+            raise NodeFailedError("not-recovered", f"{text}. Look for a cause that they share.")
+        yield
 
 
 async def _leave_installer(work: NodeWork) -> None:
@@ -498,11 +554,7 @@ async def _settled(work: NodeWork, repair: Repair, former_boot: str | None) -> C
             await wait_for_boot(work, System(other_than=former_boot), repair)
         except (NodeFailedError, CommandError) as error:
             work.log(error.message)
-            stopped = why_boot_stopped(work.node, work.site)  # after a panic, the next boot may begin at any moment
-            now = await observe(work.node, work.site)
-            if now.boot or not stopped:
-                return now
-            return dataclasses.replace(now, boot=stopped, evidence=dataclasses.replace(now.evidence, boot=Boot.STOPPED))
+            return await observe(work.node, work.site, stopped_boot=why_boot_stopped(work.node, work.site))
     await wait_for_voters(work)
     same, before = 0, Condition()
     async for poll in Polls(PACE, SETTLE):

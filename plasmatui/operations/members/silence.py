@@ -82,6 +82,8 @@ async def signs_of(node: str, site: Site) -> Signs:
             return Signs(Life.RUNS, f"its service {each.service} answers")
     if await _power(node, site) is Power.OFF:
         return Signs(Life.DEAD, "it is off")
+    if site.state(node).signs.is_locked_up:
+        return Signs(Life.DEAD, "its kernel is locked up")
     boot = site.boots.current(node)
     if (boot is not None and boot.passphrase_prompt) or await is_in_initrd(node, site):
         return Signs(Life.PASSPHRASE, "it waits for the passphrase of its disk")
@@ -139,9 +141,6 @@ def require_restartable(work: NodeWork, signs: Signs) -> None:
     if signs.life is Life.LOCKED:
         text = f"it may still be running, so its power is left alone: {signs.text}"
         raise NodeFailedError("ssh-refused", text, (signs.text,))
-    if work.site.state(work.node).may_write_firmware:
-        text = "it may be writing firmware after a command of `reboot --run`, so its power is left alone"
-        raise NodeFailedError("ssh-lost", text, (signs.text,))
     if (problem := work.site.machines.unusable(work.node)) is not None:
         raise NodeFailedError(problem.id, f"it does not answer, and has no BMC to switch its power: {problem.message}")
 
@@ -167,9 +166,6 @@ async def restart_for_rollback(
         return "" if is_same else f"it has changed meanwhile: {now.text or 'it answers'}"
 
     if signs.life is not Life.DEAD and not work.history.was_begun(id_):
-        if await work.site.monitoring.have_others_fallen_silent(work.node):
-            text = "other nodes fell silent with it, so it may be running, and its power is left alone"
-            raise NodeFailedError("ssh-lost", text, (signs.text,))
         state = work.site.state(work.node)
         if state.signs.console_moves and _may_be_booting(state):
             text = "its console still prints, as during a file system check, so its power is left alone"

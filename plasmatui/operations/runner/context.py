@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from plasmatui.model.operation import NodeRecord, Origin, Pace, Step
 from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.ports import Absence
-from plasmatui.operations.runner.rollout import Turns
+from plasmatui.operations.runner.rollout import OneAtATime, Turns
 
 
 @dataclass(frozen=True)
@@ -20,7 +20,8 @@ class OperationContext:
         word: the kind of operation ("install").
         override: a person overrode the guard by typing the cluster's name. overridden: only that of these workloads.
         absence: how the operation takes its nodes out of their raft groups.
-        revives: see `Kind`.
+        revives, decides, urgent: see `Kind`.
+        one_at_a_time: for steps that the nodes take one after the other, although they have no turns.
         keep: saves the node's record in the operation's record. show: the same, for changes that need not be saved.
         peers: all nodes of the operation. again: it retries nodes that failed in another operation.
         origin: where the order came from. break_lock: an admin ignores the locks that the plan named.
@@ -54,3 +55,6 @@ class OperationContext:
     overridden: frozenset[str]
     break_lock: bool
     revives: bool = False
+    decides: bool = False
+    urgent: bool = False
+    one_at_a_time: OneAtATime = field(default_factory=OneAtATime)

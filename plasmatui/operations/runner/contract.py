@@ -13,6 +13,7 @@ from typing import Final, cast
 import msgspec
 
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.hazards import hazards_of
 from plasmatui.model.identity import FINDING, NEW_HARDWARE
 from plasmatui.model.node import NodeLock, NodeState
 from plasmatui.model.operation import Basis, NodePlan, NodeRecord, Order, RecoverOrder, ServiceHistory, Step, StepRecord
@@ -204,7 +205,11 @@ class Contract:
             protocol=site.identities.protocol(node) if bmc else "",
             running=running_of(site.state(node)) if self._kind.on_system else "",
             lock=UNLOCKED if (lock := _lock_of(site.state(node))) is None else _digest((lock.uid, lock.since)),
+            hazards=self._hazards(node) if self._kind.decides else None,
         )
+
+    def _hazards(self, node: str) -> tuple[str, ...]:
+        return tuple(each.kind.value for each in hazards_of(tuple(Effect), self._site.state(node), self._site.failed()))
 
     def differences(self, node: str, confirmed: Basis, system: str = "") -> tuple[str, ...]:
         """Return in words how the node differs from what was confirmed. What is unknown on either side is no

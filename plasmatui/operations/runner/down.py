@@ -16,7 +16,7 @@ RESET_LOOP: Final = 900.0
 async def is_seen_down(node: str, site: Site) -> bool:
     """Whether there is evidence that the node's system does not run. Silence is none."""
     state = site.state(node)
-    if state.power.value is Power.OFF or state.runs_installer:
+    if state.power.value is Power.OFF or state.runs_installer or state.signs.is_locked_up:
         return True
     boot = site.boots.current(node)
     if boot is None or restarts_after_crash(state, time.time()):

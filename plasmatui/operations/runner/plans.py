@@ -22,6 +22,7 @@ from plasmatui.operations.kinds import kind_of, level_of, word_of
 from plasmatui.operations.runner.claims import Access, Claim
 from plasmatui.operations.runner.contract import Contract, entry_is_outdated
 from plasmatui.operations.runner.down import is_seen_down
+from plasmatui.operations.runner.hazard_check import with_hazards
 from plasmatui.operations.runner.locking import building_from, locked, with_flake
 from plasmatui.operations.runner.logout import logout_warning
 from plasmatui.operations.runner.outlook import Outlook, with_larger_batch
@@ -92,6 +93,7 @@ async def _plan(
         from plasmatui.operations.power.secure_boot import with_secure_boot
 
         plans = await with_secure_boot(order, plans, site)
+    plans = await with_hazards(plans, kind, site)
     disturbed = _disturbed(plans)
     other = site.other_engine() if disturbed or kind.powers else ""
     notes: tuple[str, ...] = (other,) if other else ()

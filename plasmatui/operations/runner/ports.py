@@ -128,6 +128,9 @@ class Monitoring(Protocol):
     async def read_why_off(self, node: str) -> None:
         """Ask the BMC now why a machine is off, and publish `NodeState.why_off`. Nothing is asked if it is not."""
 
+    async def read_services(self, node: str) -> None:
+        """Check a node's services and its raft groups now. See `Site.services` and `Site.groups`."""
+
     def login_failed(
         self, node: str, *, refuses_connections: bool, is_denied: bool, is_in_initrd: bool = False
     ) -> None:
@@ -150,6 +153,9 @@ class NoMonitoring:
         return None
 
     async def read_why_off(self, node: str) -> None:
+        return None
+
+    async def read_services(self, node: str) -> None:
         return None
 
     def login_failed(

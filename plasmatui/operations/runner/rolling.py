@@ -16,12 +16,13 @@ from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import NodePlan, RebootOrder, RollbackOrder, Step, UpdateOrder
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import Lifecycle, StepResult
+from plasmatui.model.words import Lifecycle, StepResult, without_node
 from plasmatui.operations.members.drain import CORDONED, move_leader, services_of, stop_service_steps, stop_services
 from plasmatui.operations.members.workloads import cordon_steps, empty, put_back, uncordon_steps
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.rollout import Waves, waves
 from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.turn_check import CONTINUE
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.workloads.preview import with_drain
 
@@ -238,7 +239,12 @@ class LeftOutError(NodeFailedError):
 
 @contextlib.asynccontextmanager
 async def in_maintenance(
-    work: NodeWork, order: Rolling, lifecycle: Lifecycle = Lifecycle.UPDATING, *, insist: bool = True
+    work: NodeWork,
+    order: Rolling,
+    lifecycle: Lifecycle = Lifecycle.UPDATING,
+    *,
+    insist: bool = True,
+    asks: bool = False,
 ) -> AsyncIterator[None]:
     """Run `out_steps` before the enclosed steps and `back_step` after them, unless they raise `LeftOutError`.
 
@@ -246,6 +252,7 @@ async def in_maintenance(
 
     Args:
         insist: False for an unhealthy node, whose repair must not depend on a drain that it cannot do.
+        asks: a person then decides whether its work may be cut off.
     """
     found, drained = work.site.state(work.node), was_drained(work.node, work.site)
     resumed = bool(work.history.unmet())
@@ -255,7 +262,7 @@ async def in_maintenance(
         try:
             await out_of_service(work, order)
         except NodeFailedError as error:
-            if insist or error.id == "refused":
+            if insist or error.id == "refused" or (asks and not await _may_cut_work_off(work, error)):
                 raise
             work.log(f"{error.message}. The node is unhealthy, so its repair continues anyway.")
         yield
@@ -278,6 +285,15 @@ async def in_maintenance(
             raise NodeFailedError(failure.id, text, failure.evidence, failure.remedy) from error
         raise
     await into_service(work)
+
+
+async def _may_cut_work_off(work: NodeWork, error: NodeFailedError) -> bool:
+    if work.committed:  # a person has agreed before the engine restarted
+        return True
+    question = (
+        f"{work.node} could not be drained, so its work would be cut off: {without_node(error.message, work.node)}"
+    )
+    return await work.ask(question, {CONTINUE: "go on without the drain", **LEAVE}) != STOP
 
 
 async def out_of_service(work: NodeWork, order: Rolling) -> None:

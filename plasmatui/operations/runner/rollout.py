@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Final
 
 from plasmatui.model.operation import NodeRecord
@@ -41,6 +42,14 @@ def waves(
         room -= 1
     voting = sorted((node for node in nodes if node in voters), key=lambda node: node in leaders)
     return (*map(tuple, found), *((node,) for node in voting))
+
+
+@dataclass
+class OneAtATime:
+    """Shared by the nodes of an operation. `stopped_by`: the node on which the step has not helped, or ""."""
+
+    stopped_by: str = ""
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
 class Turns:

@@ -37,7 +37,7 @@ from plasmatui.operations.runner.contract import WIPED, Contract, running_of
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.locking import building_from
 from plasmatui.operations.runner.pacing import Budget, Starts
-from plasmatui.operations.runner.rollout import Turns, Waves
+from plasmatui.operations.runner.rollout import OneAtATime, Turns, Waves
 from plasmatui.operations.runner.sharing import Claimant, Sharing
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.usage import times_served
@@ -93,6 +93,8 @@ class Run:
         racks = {node.name: node.rack for node in site.inventory().nodes.values()}
         waves = self._waves(())
         self._turns = Turns(waves, self._regroup if self._kind.canary else None)
+        failed = (node.node for node in record.nodes if node.state is OperationState.FAILED and node.disturbed)
+        self._one_at_a_time = OneAtATime(next(failed, ""))
         untried = {node.node for node in record.nodes if node.state.ended and not node.disturbed}
         turn = {node: number for number, wave in enumerate(waves, 1) for node in wave if node not in untried}
         self._nodes = [msgspec.structs.replace(node, wave=node.wave or turn.get(node.node, 0)) for node in record.nodes]
@@ -451,6 +453,9 @@ class Run:
             overridden=frozenset(record.overridden),
             break_lock=record.break_lock,
             revives=self._kind.revives,
+            decides=self._kind.decides,
+            urgent=self._kind.urgent,
+            one_at_a_time=self._one_at_a_time,
         )
         return NodeWork(node, steps, self._site, context, disturbed=node.node in self._disturbed)
 

@@ -33,6 +33,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.phases import Phases
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.starting import taken_back
+from plasmatui.model.step import Effect
 from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import OperationState, StepResult
@@ -148,6 +149,11 @@ class Runner:
         """Return why the planner would not accept an order for each of these nodes; see `plans.objections`."""
         site = dataclasses.replace(self._site, read_only=True)
         return await objections(order, site, self._claims(order, nodes))
+
+    def effects(self, order: Order, node: str) -> tuple[Effect, ...]:
+        """Return what the steps of an order may do to a node."""
+        steps = Contract(order, self._site).steps_of(node)
+        return tuple(sorted({step.effect for step in steps}))
 
     async def with_lock(self, order: Order, nodes: tuple[str, ...]) -> Order:
         """Return an order that is started without a plan with its flake as it is now."""

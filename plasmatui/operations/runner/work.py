@@ -41,6 +41,7 @@ from plasmatui.operations.runner.endings import (
     unfinished,
 )
 from plasmatui.operations.runner.guard import LONG, PATIENCE, STOPPED_PATIENCE, GuardCheck
+from plasmatui.operations.runner.hazard_check import HazardCheck
 from plasmatui.operations.runner.history import History, last_of_each
 from plasmatui.operations.runner.premise import Premise
 from plasmatui.operations.runner.records import unwritable
@@ -153,8 +154,10 @@ class NodeWork:
             taken=disturbed,
             gate=self._may_go_on,
             must_finish=lambda: self._committed,
-            say=self._say_waiting,
+            say=self.say_waiting,
         )
+        self.hazards = HazardCheck(self, context)
+        self.one_at_a_time = context.one_at_a_time
 
     def _plan(self, steps: tuple[Step, ...]) -> None:
         self._steps = {step.id: step for step in steps}
@@ -198,8 +201,9 @@ class NodeWork:
         value: str = "",
     ) -> None:
         """Run a planned step that changes the machine. It is audited and never run twice. If it is disruptive, the
-        guard is asked right before it, each time. Before the first such step the node is compared with the plan. After
-        any wait, all these checks are made again, and so is that of `provided`.
+        guard is asked right before it, each time. Before the first such step the node is compared with the plan. It
+        holds for the reasons against it (`hazard_check.py`). After any wait, all these checks are made again, and so is
+        that of `provided`.
 
         Args:
             seen: checks whether an interrupted step took effect. True: it did. False: it certainly did nothing. None:
@@ -240,11 +244,13 @@ class NodeWork:
             if self._context.contract.to_bmc and not self._has_begun(self._steps.values()):
                 with self._cancellable():
                     await self._check.before_bmc()
+            with self._cancellable():
+                await self.hazards.before(step, self._steps.values(), is_untouched=self._untouched)
+            waits = self._waits
             if step.disruptive:
                 await self._pass_guard(step, restores=restores)
             elif step.destroys or switches or (self._untouched and checked != self._compared):
                 await self.check_plan()
-            waits = self._waits
             await self._open_gate()
             if checked != self._circumstances() or waits != self._waits or await self._renew_premise(step):
                 prior = None
@@ -882,7 +888,7 @@ class NodeWork:
         self._risk, self._reported = risk, 0.0
         self.progress(self._said)
 
-    def _say_waiting(self, text: str) -> None:
+    def say_waiting(self, text: str) -> None:
         """Show the reason for waiting in place of the record's message, and restore that message afterwards."""
         if not text:
             if self._before_waiting is not None:

@@ -205,7 +205,8 @@ async def change_system(
     change = Change(
         method, start.old, target, start.runs, before, start.boot_changes, start.found, start.boots_on_trial
     )
-    async with in_maintenance(work, method, method.lifecycle, insist=method.purpose is Purpose.CHANGE):
+    insist, asks = method.purpose is Purpose.CHANGE, method.purpose is Purpose.ATTEMPT
+    async with in_maintenance(work, method, method.lifecycle, insist=insist, asks=asks):
         if work.history.was_begun("check-why"):
             raise await go_back(work, change, None)
         try:

@@ -11,7 +11,8 @@ import msgspec
 from plasmatui.model.command import Completed
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts, SystemKind
-from plasmatui.model.failed import OF_COMMAND
+from plasmatui.model.hazards import HazardKind, hazards_of
+from plasmatui.model.step import Effect
 from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update import kernels
@@ -50,18 +51,13 @@ async def ask_reboot_need(node: str, site: Site, *, after_command: bool = False)
     """`after_command`: a command of `--run` has just succeeded on the node. Raises `CommandError`."""
     facts = await observe_system(node, site)
     need = reboot_need(facts, await ask_batch(site.hosts().system(node), ARGVS, limit=2 * LIMIT))
-    if need.answer is Reboot.YES and not after_command and _has_unfinished_command(node, site):
+    hazards = hazards_of((Effect.STOPS_MACHINE,), site.state(node), site.failed())
+    is_unfinished = not after_command and any(each.kind is HazardKind.UNFINISHED_COMMAND for each in hazards)
+    if need.answer is Reboot.YES and is_unfinished:
         # An upgrade that has failed halfway asks for a reboot too, and may have left a kernel without its initrd.
         doubt = "an earlier `reboot --run` may have left its work unfinished"
         return RebootNeed(Reboot.UNKNOWN, f"{need.reason}, but {doubt}. To reboot it anyway, leave out --if-needed")
     return need
-
-
-def _has_unfinished_command(node: str, site: Site) -> bool:
-    """A node can be well and in service after its command has failed, as with `--no-drain`."""
-    errors = (row.error for failure in site.failed() for row in failure.nodes if row.node == node)
-    has_failed = any(error in OF_COMMAND for error in errors)
-    return has_failed or site.state(node).may_write_firmware
 
 
 def reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> RebootNeed:

@@ -40,6 +40,8 @@ INHIBIT_DELAY = 6.0
 """Seconds after which an ordered reboot has begun: programs may delay it by five (logind.conf, InhibitDelayMaxSec)."""
 
 _REBOOT = ("systemctl", "reboot")
+_REBOOT_PAST_LOGIND = ("systemctl", "start", "--no-block", "--job-mode=replace-irreversibly", "reboot.target")
+"""The same orderly shutdown. Without polkit, logind 257 refuses root even with `--check-inhibitors=no`."""
 
 NOT_NEEDED = "nothing that a reboot changes"
 
@@ -189,13 +191,18 @@ async def reboot(work: NodeWork, boot: str = "") -> None:
     remember_boot(work)
     work.site.boots.stage(work.node, Stage.REBOOT, "running", "systemctl reboot")
     try:
-        await system(work).run(_REBOOT, limit=LIMIT, check=True)
+        await system(work).run(_reboot_argv(work), limit=LIMIT, check=True)
     except CommandError as error:
         if error.id != "ssh-timeout" and not is_unanswered(error):
+            await work.hazards.require_not_busy()  # since systemd 257, a new inhibitor makes the command fail
             raise
         work.log(f"{error.message}; the reboot may be the cause")
         if boot and error.id != "ssh-timeout":
             await _reboot_if_unheard(work, boot)
+
+
+def _reboot_argv(work: NodeWork) -> tuple[str, ...]:
+    return _REBOOT_PAST_LOGIND if work.hazards.ignores_busy_node else _REBOOT
 
 
 async def _reboot_if_unheard(work: NodeWork, boot: str) -> None:
@@ -203,7 +210,7 @@ async def _reboot_if_unheard(work: NodeWork, boot: str) -> None:
     from plasmatui.remote.host import BOOT_ID, SHORT
 
     goes_on = Guard(("sh", "-c", "systemctl is-system-running | grep -qvx stopping"))
-    again = (Guard(("grep", "-qx", boot, BOOT_ID)), goes_on, _REBOOT)
+    again = (Guard(("grep", "-qx", boot, BOOT_ID)), goes_on, _reboot_argv(work))
     due = time.monotonic() + INHIBIT_DELAY
     # Its disk may have to be unlocked, so the wait for its boot must begin as soon as it refuses or ignores a login.
     with contextlib.suppress(TimeoutError):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable
+from functools import partial
 from time import monotonic
 from typing import TYPE_CHECKING
 
@@ -68,18 +69,8 @@ class NodeActions:
     def apply(self, step: NextStep, selection: tuple[str, ...] = ()) -> None:
         """Open the dialog or the recipe of a step, or say what it waits for. `selection`: the nodes for which it was
         asked. The dialog begins by naming any others."""
-        context = self._main.context
-        if (
-            isinstance(step, ByHand)
-            and (offer := remedies.offered(step))
-            and not context.disabled(BY_ID["nodes.retry"])
-        ):
-            context.doubt = step.what
-            self.apply(offer, selection)
-        elif isinstance(step, ByHand):
-            findings = context.store.state(step.nodes[0]).findings
-            says_more = step.then is not None or not any(is_only_definition(step, each) for each in findings)
-            self._open_recipe(step.recipe, step.nodes[0], remedies.task_of(step), says_more=says_more)
+        if isinstance(step, ByHand):
+            self._apply_by_hand(step, selection)
         elif isinstance(step, Wait):
             self._main.refused = monotonic()
             self._main.tell(f"{step.why} Wait for that.")
@@ -91,6 +82,22 @@ class NodeActions:
         else:
             self._main.context.meant = frozenset(selection)
             self._main.do(step.line)
+
+    def _apply_by_hand(self, step: ByHand, selection: tuple[str, ...]) -> None:
+        context, offer = self._main.context, remedies.offered(step)
+        findings = context.store.state(step.nodes[0]).findings
+        says_more = step.then is not None or not any(is_only_definition(step, each) for each in findings)
+        open_recipe = partial(
+            self._open_recipe, step.recipe, step.nodes[0], remedies.task_of(step), says_more=says_more
+        )
+        if offer is None or context.disabled(BY_ID["nodes.retry"]):
+            open_recipe()
+        elif offer.name == remedies.RELEASE:  # its dialog names who has held the operation
+            if (record := context.store.operations.get(int(offer.options[0]))) is not None:
+                self._main.operations.release(record)
+        else:
+            context.doubt, context.open_recipe = step.what, open_recipe
+            self.apply(offer, selection)
 
     def _open_recipe(self, recipe: Recipe, node: str, task: str = "", *, says_more: bool = False) -> None:
         from plasmatui.ui.commands.recipes import place_of

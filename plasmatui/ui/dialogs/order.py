@@ -67,6 +67,9 @@ SUMMARY, DETAILS, STEP_LIST = range(3)
 EVERY = "e"
 """Key to list the commands of every node, even if they differ only in the node."""
 
+RECIPE = "?"
+"""Opens the recipe of the step by hand that has opened the dialog."""
+
 SAME = "="
 """Key to copy the equivalent command line."""
 
@@ -265,6 +268,9 @@ class OrderDialog(Confirm[Outcome]):
             self._offer_steps(self.plan)
             self.ask_for_phrase()
             return True
+        if key == RECIPE and self.context.open_recipe is not None:
+            self.context.open_recipe()
+            return True
         if key == SAME and self.plan is not None:
             self.copy_command(self.plan.cli)
             return True
@@ -417,7 +423,10 @@ class OrderDialog(Confirm[Outcome]):
         meant = self.context.meant
         others = [name for name in self.targets if name not in meant]
         unselected = f"This step acts on {fold(others)}, which you have not selected." if meant and others else ""
-        return [text_line((text, "bold role-warning"), hang=2) for text in (unselected, self.context.doubt) if text]
+        lines = [text_line((text, "bold role-warning"), hang=2) for text in (unselected, self.context.doubt) if text]
+        if self.context.open_recipe is not None:
+            lines.append(text_line((RECIPE, "bold role-busy"), (" shows how to check that.", "")))
+        return lines
 
     def _now(self, name: str) -> list[Part]:
         hidden: Part = ("  (hidden by the filter)" if name in self.hidden_marks else "", "role-warning")

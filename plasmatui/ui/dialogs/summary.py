@@ -23,7 +23,9 @@ def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLin
     lines = brief_lines(context.glyphs, plan, node_notes=not has_many_notes)
     taking = [node for node in plan.nodes if not node.skipped]
     if isinstance(plan.order, RecoverOrder) and taking:
-        method = "It tries the gentlest repair first, may drain and reboot, and erases nothing."
+        method = "It only starts units."
+        if plan.order.reboots:
+            method = "It tries the gentlest repair first, may reboot and start an older generation, and erases nothing."
         lines[1:1] = [*_why_recover(context, plan), text_line((method, ""), hang=2)]
     notes = {without_node(note, node.node) for node in taking for note in node.notes}
     if has_many_notes and notes:

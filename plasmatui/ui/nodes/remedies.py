@@ -10,16 +10,17 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
-from plasmatui.model.repairs import POWER_ON
 from plasmatui.model.retries import can_start_anew
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST
 from plasmatui.report.next_steps import RESCUE as RESCUE  # released under this module
 from plasmatui.report.next_steps import merged
+from plasmatui.report.operation_steps import run
 from plasmatui.report.problems import Problem, Source
 from plasmatui.ui.context import Context
 
 RETRY = "ops retry"
+RELEASE = "ops release"
 
 
 def step_for(context: Context, nodes: Sequence[str]) -> NextStep | None:
@@ -65,9 +66,12 @@ def step_of_problem(context: Context, problem: Problem) -> NextStep | None:
 
 
 def offered(step: ByHand) -> Run | None:
-    """Return the command for afterwards if it interrupts nothing. Its dialog can then ask what the step wants checked.
-    Any other command is typed by a person who has read the recipe."""
-    return step.then if step.then is not None and step.then.order == POWER_ON else None
+    """Return the command for afterwards. Its dialog shows what to check first. It has no override of a guard, since
+    the dialog asks for that by itself."""
+    then = step.then
+    if then is None or then.order is None:
+        return then
+    return replace(then, options=run(then.order, "").options)
 
 
 def label_of(step: NextStep | None, obvious: Collection[str] = ()) -> str:

@@ -105,7 +105,7 @@ def _panic(case: Case) -> Hit | None:
         return None
     said = marks[0].first.text or marks[0].first.evidence.text
     remedy = remedies.NO_INIT if _NO_INIT.search(said) else ""
-    lines = [m.first for m in marks[:2]]
+    lines = [marks[0].first, *(m.first for m in marks[1:2] if m.first.code != "halted")]  # that repeats the first
     cause = f"The kernel panicked: {said}"
     if (status := _INIT_ENDED.search(said)) is not None and (crash := _CRASHES.get(int(status[1], 16) & 0x7F)):
         cause, remedy = f"{cause} (init crashed with {crash})", remedies.INIT_CRASHED

@@ -13,7 +13,7 @@ def test_the_same_reason_of_several_attempts_is_logged_once() -> None:
     lines: list[str] = []
     site = Mock(ledger=Mock(log=lambda number, node, text: lines.append(text)))
     site.inventory().policy.phase_times = ()
-    part = NodeWork(NodeRecord("n1", OperationState.RUNNING), (), site, Mock())
+    part = NodeWork(NodeRecord("n1", OperationState.RUNNING), (), site, Mock(overridden=()))
     for reason in ("no answer", "no answer", "refused", "refused", "no answer"):
         part.log_attempt(reason)
     assert lines == [f"waiting for SSH: {reason}" for reason in ("no answer", "refused", "no answer")]

@@ -26,12 +26,14 @@ from plasmatui.model.node import (
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, ProvisionOrder, UpdateOrder
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
+from plasmatui.model.units_down import UnitsDown
+from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Lifecycle, OperationState, Power, Stage
 from plasmatui.report import next_steps
 from plasmatui.report.advice import step_json, step_text
 from plasmatui.report.next_steps import Situation
 from plasmatui.report.operation_steps import error_on, while_running
-from tests.support.states import BOOTED, DEAD_BMC, IN_INSTALLER, OFF, STOPPED, group, node
+from tests.support.states import BOOTED, DEAD_BMC, FAILED_IAM, IN_INSTALLER, LOST_MAINS, OFF, STOPPED, group, node
 
 NOW = 10_000.0
 SILENT = LifeSigns(is_silent=True)
@@ -46,12 +48,44 @@ def failure(kind, error="timeout", **fields):
     return FailedOperation(7, kind, kind, 200.0, (NodeRecord("n1", OperationState.FAILED, error=error),), **fields)
 
 
+def stuck(**fields):
+    return node("n1", "emergency-shell", stage=STOPPED, **fields)
+
+
+@pytest.mark.parametrize(
+    ("fault", "step", "symptom", "then"),
+    [
+        ({"units_down": FAILED_IAM}, "recover n1 --no-reboot", {}, "recover n1"),
+        (
+            {"units_down": FAILED_IAM},
+            "recover n1 --no-reboot",
+            {"units_down": UnitsDown(stopped=("iam.service",))},
+            "recover n1 --no-reboot",
+        ),
+        ({"signs": replace(SILENT, is_locked_up=True)}, "recover n1", {"signs": SILENT}, "recover n1"),
+        ({"stage": STOPPED}, "recover n1", {"stage": replace(STOPPED, may_go_on=True)}, "recover n1"),
+        (LOST_MAINS, "power on n1", {"power": OFF, "why_off": WhyOff()}, "power on n1"),
+        (LOST_MAINS, "power on n1", {"power": OFF, "why_off": WhyOff((OffReason.HEAT,))}, "power on n1"),
+    ],
+)
+def test_evidence_has_a_command_and_the_symptom_beside_it_has_it_only_for_afterwards(fault, step, symptom, then):
+    assert gist(site(node("n1", "service-silent", **fault)).next_step("n1")) == step
+    assert gist(site(node("n1", "service-silent", **symptom)).next_step("n1")) == f"by hand, {then}"
+
+
+def test_step_of_a_machine_that_is_off_waits_for_its_bmc_and_then_has_its_word():
+    off = node("n1", "power-lost", power=PowerState(Power.OFF, since=NOW - 5))
+    assert gist(site(off).next_step("n1")) == "wait"
+    for reasons, words in (((), "does not say why"), ((OffReason.HEAT,), "it overheated")):
+        assert words in site(replace(off, why_off=WhyOff(reasons))).next_step("n1").what
+
+
 def test_node_without_a_problem_has_no_step():
     assert site(node("n1"), node("n2", power=OFF)).steps() == []
 
 
 def test_nodes_that_need_the_same_share_one_step():
-    off = [node(f"n{number}", "power-lost", power=OFF) for number in (1, 2, 3)]
+    off = [node(f"n{number}", "power-lost", **LOST_MAINS) for number in (1, 2, 3)]
     dead = [node(name, "node-down", bmc=BmcState(finding="bmc-unreachable")) for name in ("n4", "n5")]
     power_on, by_hand = site(*off, *dead).steps()
     assert step_json(power_on)["command"] == "plasmatui power on 'n[1-3]'"
@@ -59,10 +93,10 @@ def test_nodes_that_need_the_same_share_one_step():
 
 
 def test_repair_that_has_not_helped_is_followed_by_a_person_and_never_by_a_power_cycle():
-    assert site(node("n1", "node-down")).next_step("n1").line == "recover n1"
-    declined = Attempt("recover", 200.0, False, Cause.SILENT, "it runs", operation=7)
-    step = site(node("n1", "node-down", attempts=(declined,))).next_step("n1")
-    assert (step.recipe, step.then.line) == (repairs.DOWN, "recover n1")
+    assert site(stuck()).next_step("n1").line == "recover n1"
+    declined = Attempt("recover", 200.0, False, Cause.BOOT, "it runs", operation=7)
+    step = site(stuck(attempts=(declined,))).next_step("n1")
+    assert (step.recipe, step.then.line) == (repairs.RESCUE, "recover n1")
     assert "`plasmatui ops show 7` says why" in step.what
 
 
@@ -80,14 +114,14 @@ def test_attempt_that_lacked_its_means_leads_to_them_and_not_to_the_disks():
 
 @pytest.mark.parametrize(("repaired", "kind"), [(2, Run), (3, ByHand)])
 def test_third_return_of_a_fault_goes_to_a_person(repaired, kind):
-    attempts = tuple(Attempt("power on", at, True, Cause.POWER, over=at) for at in range(1, repaired + 1))
-    assert isinstance(site(node("n1", "power-lost", power=OFF, attempts=attempts)).next_step("n1"), kind)
+    attempts = tuple(Attempt("power on", at, True, Cause.MAINS_LOST, over=at) for at in range(1, repaired + 1))
+    assert isinstance(site(node("n1", "power-lost", **LOST_MAINS, attempts=attempts)).next_step("n1"), kind)
 
 
 def test_time_from_before_the_clock_was_set_back_delays_no_step():
     booted = StageState(Stage.FIRST_BOOT, NOW + 7200, outcome="healthy")
     state = replace(node("n1", "node-down", stage=booted), power=PowerState(Power.ON, since=NOW + 7200))
-    assert site(state).next_step("n1").line == "recover n1"
+    assert gist(site(state).next_step("n1")) == "by hand, recover n1"
 
 
 def test_nodes_that_fell_silent_together_have_one_step_that_names_what_they_share():
@@ -116,7 +150,7 @@ def test_service_that_has_just_failed_waits_until_its_storage_was_read():
 @pytest.mark.parametrize(
     ("state", "then"),
     [
-        (node("n1", "power-lost", power=OFF, signs=LifeSigns(last_screen=LastScreen.SHUTDOWN)), "power on n1"),
+        (node("n1", "power-lost", **LOST_MAINS, signs=LifeSigns(last_screen=LastScreen.SHUTDOWN)), "power on n1"),
         (node("n1", "generation-drift"), "rollback n1"),
         (node("n1", "storage-not-mounted", "service-silent"), "recover n1"),
         (node("n1", "generation-drift", "service-silent"), "recover n1"),
@@ -152,10 +186,10 @@ def test_retry_names_all_its_nodes_and_is_left_to_a_person_if_one_was_switched_o
 
 
 def test_command_is_shown_only_once_the_planner_has_accepted_it():
-    unchecked = site(node("n1", "node-down", plan_checks=()))
+    unchecked = site(stuck(plan_checks=()))
     assert (type(unchecked.next_step("n1")), unchecked.awaits_planner()) == (Wait, True)
     assert [step.line for step in unchecked.commands()] == ["recover n1"]
-    checked = site(node("n1", "node-down", plan_checks=(PlanCheck("recover"),)))
+    checked = site(stuck(plan_checks=(PlanCheck("recover"),)))
     assert (checked.next_step("n1").line, checked.awaits_planner()) == ("recover n1", False)
 
 
@@ -164,7 +198,7 @@ def test_boot_that_runs_is_waited_for_until_its_time_is_up():
         return site(node("n1", "login-lost", stage=StageState(Stage.FIRMWARE, begin, begin=begin))).next_step("n1")
 
     assert step(NOW - 10) == Wait("n1 is booting.", NOW - 10 + next_steps.BOOT)
-    assert step(NOW - next_steps.BOOT).line == "recover n1"
+    assert step(NOW - next_steps.BOOT).then.line == "recover n1"
 
 
 def test_node_whose_bmc_has_just_come_back_is_read_before_it_is_repaired():
@@ -178,12 +212,12 @@ def test_boot_that_stops_soon_after_power_on_needs_no_further_reading():
     assert site(stopped).next_step("n1").name == "recover"
 
 
-def test_lost_majority_is_brought_back_by_the_voter_that_is_only_off():
+@pytest.mark.parametrize(("why", "step"), [(LOST_MAINS, "power on n2"), ({"power": OFF}, "by hand, power on n2")])
+def test_lost_majority_is_brought_back_by_the_voter_that_is_only_off(why, step):
     dead = node("n1", "quorum-lost", "node-down", bmc=BmcState(finding="bmc-unreachable"))
-    off = node("n2", "quorum-lost", "power-lost", power=OFF)
+    off = node("n2", "quorum-lost", "power-lost", **why)
     situation = site(dead, off, node("n3", "quorum-lost", "service-unhealthy"))
-    assert situation.next_step("n3").line == "power on n2"
-    assert situation.steps()[0].line == "power on n2"
+    assert gist(situation.next_step("n3")) == gist(situation.steps()[0]) == step
 
 
 def test_voter_that_still_votes_is_not_restarted_for_another_service_while_one_is_missing():
@@ -224,7 +258,7 @@ def test_restart_after_work_by_hand_has_the_override_that_it_needs():
 
 def test_voter_needs_no_override_if_another_one_is_only_off():
     hung = node("n1", "quorum-lost", "node-down", plan_checks=GUARDED)
-    off = node("n2", "quorum-lost", "power-lost", power=OFF)
+    off = node("n2", "quorum-lost", "power-lost", **LOST_MAINS)
     assert [step.line for step in site(hung, off, node("n3", "quorum-lost")).steps()] == ["power on n2"]
 
 
@@ -269,7 +303,7 @@ def test_step_after_a_failed_operation_follows_from_where_the_node_is():
     assert step(node("n1"), went_back=("n1",)).recipe == repairs.FAILED_UPDATE
     assert step(node("n1", "generation-drift"), went_back=("n1",)).line == "rollback n1"
     assert step(node("n1", "emergency-shell", stage=STOPPED)).line == "recover n1"
-    assert step(node("n1", signs=SILENT), "ssh-lost").line == "recover n1"
+    assert step(node("n1", signs=SILENT), "ssh-lost").then.line == "recover n1"
     assert step(node("n1"), "ssh-lost").line == "ops retry 7"
     assert isinstance(step(node("n1"), is_retry=True), ByHand)
 
@@ -300,9 +334,15 @@ def test_node_that_has_lost_its_storage_in_a_reboot_is_not_simply_undrained():
     assert site(cordoned, failed=[failure("reboot")]).next_step("n1").name == "undrain"
 
 
+def test_node_whose_old_system_failed_too_is_not_simply_undrained():
+    cordoned = node("n1", flags=("cordoned",), facts=NodeFacts(system=SystemFacts(NOW, SystemKind.NIXOS)))
+    assert gist(site(cordoned, failed=[failure("update", not_back=("n1",))]).next_step("n1")) == "by hand, undrain n1"
+    assert gist(site(cordoned, failed=[failure("update")]).next_step("n1")) == "undrain n1"
+
+
 def test_node_that_an_operation_could_not_reach_is_brought_back_before_its_parts():
     lost = [failure("undrain", "ssh-lost")]
-    assert site(node("n1", "storage-missing", signs=SILENT), failed=lost).next_step("n1").name == "recover"
+    assert site(node("n1", "storage-missing", signs=SILENT), failed=lost).next_step("n1").then.name == "recover"
     has_booted = node("n1", "storage-missing", stage=StageState(Stage.FIRST_BOOT, 300.0, outcome="healthy"))
     assert site(has_booted, failed=lost).next_step("n1").recipe.page == "disks"
     assert site(node("n1", "drain-ended"), failed=lost).next_step("n1").name == "ops retry"
@@ -314,7 +354,7 @@ def test_failed_reboot_is_not_retried_while_another_system_would_boot():
 
 
 def test_locked_node_needs_its_owner_first():
-    step = site(node("n1", "power-lost", power=OFF, lock=NodeLock("anna", 1, "", 0.0))).next_step("n1")
+    step = site(node("n1", "power-lost", **LOST_MAINS, lock=NodeLock("anna", 1, "", 0.0))).next_step("n1")
     assert "anna has locked n1" in step.what
     assert step.then.line == "power on n1"
 
@@ -333,7 +373,7 @@ def gist(step):
 
 
 DRAINED = {"lifecycle": Lifecycle.DRAINED, "expected": Expected.DRAINED}
-TRIED = Attempt("recover", 200.0, False, Cause.SILENT)
+TRIED = Attempt("recover", 200.0, False, Cause.BOOT, operation=7)
 
 
 @pytest.mark.parametrize(
@@ -342,30 +382,34 @@ TRIED = Attempt("recover", 200.0, False, Cause.SILENT)
         (node("n1", lifecycle=Lifecycle.MAINTENANCE), failure("drain"), "ops retry 7"),
         (node("n1", lifecycle=Lifecycle.MAINTENANCE), failure("update"), "by hand, undrain n1"),
         (node("n1", signs=SILENT, **DRAINED), None, None),
-        (node("n1", signs=SILENT, **DRAINED), failure("undrain"), "recover n1"),
+        (node("n1", signs=SILENT, **DRAINED), failure("undrain"), "by hand, recover n1"),
         (node("n1", signs=replace(SILENT, answers=True), **DRAINED), failure("undrain"), "by hand"),
-        (node("n1", power=OFF, **DRAINED), failure("undrain"), "by hand"),
+        (node("n1", power=OFF, **DRAINED), failure("undrain"), "by hand, ops retry 7"),
         (node("n1", "drain-ended", **DRAINED), None, "by hand, drain n1"),
         (node("n1", "drain-ended"), None, None),
         (node("n1", "certificate-ends-soon"), None, "by hand, certs rotate n1"),
         (node("n1", "certificate-ends-soon", operation=8), None, None),
-        (node("n1", "generation-drift"), failure("update"), "ops retry 7"),
+        (node("n1", "generation-drift"), failure("update", disturbed=("n1",)), "ops retry 7"),
+        (node("n1", "generation-drift"), failure("update"), "by hand, ops retry 7"),
         (node("n1", "node-down", bmc=DEAD_BMC), failure("update"), "by hand, ops retry 7"),
         (node("n1", "node-down", bmc=DEAD_BMC), failure("install"), "by hand"),
-        (node("n1", "node-down"), failure("reboot", "run-failed", runs_command=True), "recover n1"),
+        (node("n1", "node-down"), failure("reboot", "run-failed", runs_command=True), "by hand, recover n1"),
         (node("n1", flags=("cordoned",)), failure("reboot", "run-failed", runs_command=True), "by hand, ops retry 7"),
         (node("n1", may_write_firmware=True), failure("reboot"), "by hand, ops retry 7"),
         (node("n1"), failure("power"), "by hand"),
         (node("n1", holds_system=False), failure("power"), "ops retry 7"),
-        (node("n1", is_staged=True), failure("update"), "by hand"),
-        (node("n1", expected=Expected.RESCUE), failure("update"), "by hand"),
+        (node("n1", is_staged=True), failure("update"), "by hand, ops retry 7"),
+        (node("n1", expected=Expected.RESCUE), failure("update"), "by hand, ops retry 7"),
         (node("n1"), failure("update", retried=("n1", "removed")), "ops retry 7"),
         (node("n1", "kernel-missing", holds_system=False, stage=STOPPED), None, "boot n1"),
         (node("n1", "node-down", holds_system=False), None, "by hand"),
-        (node("n1", "node-down", attempts=(replace(TRIED, over=300.0),)), None, "recover n1"),
-        (node("n1", "node-down", attempts=(replace(TRIED, words="power on"),)), None, "recover n1"),
-        (node("n1", "node-down", attempts=(replace(TRIED, end=NOW),)), None, "by hand, recover n1"),
+        (stuck(attempts=(replace(TRIED, over=300.0),)), None, "recover n1"),
+        (stuck(attempts=(replace(TRIED, words="power on"),)), None, "recover n1"),
+        (stuck(attempts=(replace(TRIED, end=NOW),)), None, "by hand, recover n1"),
         (node("n1", "node-down", attempts=(replace(TRIED, end=NOW, succeeded=True),)), None, "wait"),
+        (node("n1", attempts=(replace(TRIED, end=NOW),)), failure("recover"), "wait"),
+        (node("n1", attempts=(TRIED,)), failure("recover"), "by hand, ops retry 7"),
+        (node("n1", attempts=(replace(TRIED, over=300.0),)), failure("recover"), "ops retry 7"),
         (node("n1", "service-silent", stage=replace(BOOTED, since=NOW)), None, "wait"),
         (node("n1", "storage-missing", stage=replace(BOOTED, since=NOW)), None, "by hand"),
         (node("n1", "node-down", bmc=DEAD_BMC, stage=replace(BOOTED, since=NOW)), None, "by hand"),
@@ -382,8 +426,16 @@ def test_node_is_repaired_while_it_waits_for_its_turn_and_not_while_an_operation
     record = OperationRecord(
         7, UpdateOrder(), "ada", "", 100.0, OperationState.RUNNING, (NodeRecord("n1", row),), Pace()
     )
-    situation = Situation({"n1": node("n1", "node-down", operation=7)}, (), {7: record}, (), NOW)
+    situation = Situation({"n1": stuck(operation=7)}, (), {7: record}, (), NOW)
     assert (gist(situation.next_step("n1")), gist(situation.step_after(7))) == (expected, "wait")
+
+
+def test_retry_is_no_step_of_a_node_that_needs_another_one_first():
+    rows = (NodeRecord("n1", OperationState.FAILED, error="disko-device-busy"), NodeRecord("n2", OperationState.FAILED))
+    blank = [node(name, holds_system=False) for name in ("n1", "n2")]
+    steps = site(*blank, failed=[replace(failure("provision"), nodes=rows)]).steps()
+    assert [(step.nodes, gist(step)) for step in steps] == [((name,), "by hand, ops retry 7") for name in ("n1", "n2")]
+    assert "also takes n1" in steps[1].what
 
 
 def test_step_after_an_operation_is_not_that_of_another():
@@ -395,7 +447,7 @@ def test_step_after_an_operation_is_not_that_of_another():
 @pytest.mark.parametrize("obstacle", [{"lock": NodeLock("anna", 1, "", 0.0)}, {"plan_checks": ()}])
 def test_other_voter_is_no_way_around_the_guard_if_its_command_is_not_accepted(obstacle):
     hung = node("n1", "quorum-lost", "node-down", plan_checks=GUARDED)
-    off = node("n2", "quorum-lost", "power-lost", power=OFF, **obstacle)
+    off = node("n2", "quorum-lost", "power-lost", **LOST_MAINS, **obstacle)
     assert gist(site(hung, off).next_step("n1")) == "by hand, recover n1 --override-quorum lab"
 
 
@@ -403,14 +455,14 @@ def test_part_and_warning_keep_their_own_steps_beside_an_outage():
     situation = site(node("n1", "node-down", "mirror-degraded", "generation-drift", "service-silent"))
     ids = ("service-silent", "mirror-degraded", "generation-drift", "disk-full")
     assert [gist(situation.next_step("n1", id_)) for id_ in ids] == [
-        "recover n1",
+        "by hand, recover n1",
         "by hand",
         "by hand, rollback n1",
         None,
     ]
 
 
-@pytest.mark.parametrize(("name", "expected"), [("n1", "wait"), ("n4", "recover n4")])
+@pytest.mark.parametrize(("name", "expected"), [("n1", "wait"), ("n4", "by hand, recover n4")])
 def test_only_a_member_gets_time_after_an_election(name, expected):
     situation = Situation({name: node(name, "service-unhealthy")}, (group("n2", "n3", since=NOW),), {}, (), NOW)
     assert gist(situation.next_step(name)) == expected
@@ -458,8 +510,8 @@ def test_unfinished_rollback_is_proposed_until_it_has_failed(words, succeeded, k
 
 
 def test_only_ended_repairs_of_the_same_cause_count_as_returns():
-    attempts = [Attempt("recover", 1.0, True, Cause.POWER, over=at) for at in (0.0, 1.0, 2.0)]
-    state = node("n1", "power-lost", power=OFF, attempts=(*attempts, Attempt("recover", 3.0, True, over=3.0)))
+    attempts = [Attempt("recover", 1.0, True, Cause.MAINS_LOST, over=at) for at in (0.0, 1.0, 2.0)]
+    state = node("n1", "power-lost", **LOST_MAINS, attempts=(*attempts, Attempt("recover", 3.0, True, over=3.0)))
     assert site(state).next_step("n1").line == "power on n1"
 
 
@@ -470,15 +522,15 @@ def test_operation_hides_the_step_of_a_warning_but_not_of_a_part():
 
 
 def test_dead_bmc_keeps_its_own_step_beside_a_failed_service():
-    situation = site(node("n1", "bmc-unreachable", "service-silent", bmc=DEAD_BMC))
+    situation = site(node("n1", "bmc-unreachable", "service-silent", bmc=DEAD_BMC, units_down=FAILED_IAM))
     assert (situation.next_step("n1").line, type(situation.next_step("n1", "bmc-unreachable"))) == (
-        "recover n1",
+        "recover n1 --no-reboot",
         ByHand,
     )
 
 
 def test_check_of_one_command_says_nothing_about_another():
-    assert isinstance(site(node("n1", "power-lost", power=OFF, plan_checks=GUARDED)).next_step("n1"), Wait)
+    assert isinstance(site(node("n1", "power-lost", **LOST_MAINS, plan_checks=GUARDED)).next_step("n1"), Wait)
 
 
 def test_drained_node_gets_no_service_started_after_a_failed_operation():

@@ -85,6 +85,7 @@ def test_initrd_that_is_larger_than_the_memory_is_not_called_empty(sent):
 
 
 PANIC = "[  158.079078] Kernel panic - not syncing: Fatal exception in interrupt\n"
+HALTS = "[  158.081000] ---[ end Kernel panic - not syncing: Fatal exception in interrupt ]---\n"
 REBOOTS = "[  158.081000] Rebooting in 30 seconds..\n"
 
 
@@ -93,7 +94,9 @@ REBOOTS = "[  158.081000] Rebooting in 30 seconds..\n"
     [
         ("", 60, PANIC + REBOOTS, True),
         (START + "n1 login: \n", 60, PANIC + REBOOTS, True),
-        (START + "n1 login: \n", 60, PANIC, False),
+        (START + "n1 login: \n", 60, PANIC + HALTS, False),
+        (START + "n1 login: \n", 60, PANIC, True),  # a crash kernel may be dumping its memory in silence
+        (START, 60, PANIC, False),
         (START + "n1 login: \n", 5, PANIC + REBOOTS, False),
         (START, 60, PANIC + REBOOTS, False),
     ],

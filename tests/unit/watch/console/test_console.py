@@ -385,7 +385,11 @@ def test_what_firmware_and_loaders_say(text: str, kind: SignalKind, code: str) -
 SYSTEM = [
     ("[    1.0] Kernel panic - not syncing: Attempted to kill init! exitcode=0x00000100", K.PANIC, ""),
     ("[    1.0] Kernel panic - not syncing: VFS: Unable to mount root fs on unknown-block(0,0)", K.PANIC, "rootfs"),
-    ("[    1.0][    T1] ---[ end Kernel panic - not syncing: Requested init /x failed (error -2). ]---", K.PANIC, ""),
+    (
+        "[    1.0][    T1] ---[ end Kernel panic - not syncing: Requested init /x failed (error -2). ]---",
+        K.PANIC,
+        "halted",
+    ),
     ("[   12.0] Out of memory: Killed process 12 (nix) total-vm:1kB", K.OUT_OF_MEMORY, ""),
     ("[    1.0] Initramfs unpacking failed: write error", K.OUT_OF_MEMORY, ""),
     ("You are in emergency mode. After logging in, type", K.EMERGENCY, ""),

@@ -1,0 +1,139 @@
+"""The reasons against an effect on a node. The diagnosis says what is wrong; this says what must not be done now.
+
+Each reason guards every path. A proposed command becomes work by hand (`report/next_steps.py`), a person's plan names
+the reason, and a step that an operation decides by itself holds (`operations/runner/hazard_check.py`).
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from enum import StrEnum, auto
+from typing import Final
+
+from plasmatui.model.busy import Blocker
+from plasmatui.model.evidence import OF_LOST_STORAGE, accepts_login
+from plasmatui.model.expected import Expected
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.findingkind import Recipe
+from plasmatui.model.health import GENERATION_DRIFT, STORAGE_NOT_MOUNTED
+from plasmatui.model.node import NodeState
+from plasmatui.model.repairs import AFTER_COMMAND, CONSOLE, FAILED_OPERATION, MISSING_STORAGE, TOGETHER
+from plasmatui.model.step import Effect
+from plasmatui.model.words import Power
+
+
+class HazardKind(StrEnum):
+    """Operation records store the values. That of `BUSY` is also the word for `--override`."""
+
+    CONSOLE_IN_USE = auto()
+    TAKEN_OUT = auto()
+    STAGED_SYSTEM = auto()
+    TESTED_SYSTEM = auto()
+    LOST_STORAGE = auto()
+    UNMOUNTED_STORAGE = auto()
+    UNFINISHED_COMMAND = auto()
+    SHARED_OUTAGE = auto()
+    BUSY = auto()
+
+
+@dataclass(frozen=True)
+class _Rule:
+    """`is_lasting`: it is a state that a person can accept in a plan, and not something that goes on just now."""
+
+    effects: tuple[Effect, ...]
+    recipe: Recipe
+    is_lasting: bool = False
+
+
+_ENDS_SYSTEM: Final = (Effect.STOPS_MACHINE, Effect.INTERRUPTS)
+_STARTS_SERVICES: Final = (*_ENDS_SYSTEM, Effect.POWERS_ON, Effect.STARTS_SERVICE)
+
+_RULES: Final = {
+    HazardKind.CONSOLE_IN_USE: _Rule((Effect.STOPS_MACHINE, Effect.STARTS_SERVICE), CONSOLE),
+    HazardKind.TAKEN_OUT: _Rule(_STARTS_SERVICES, FAILED_OPERATION, is_lasting=True),
+    HazardKind.STAGED_SYSTEM: _Rule(_ENDS_SYSTEM, FAILED_OPERATION, is_lasting=True),
+    HazardKind.TESTED_SYSTEM: _Rule(_ENDS_SYSTEM, FAILED_OPERATION, is_lasting=True),
+    HazardKind.LOST_STORAGE: _Rule(_STARTS_SERVICES, MISSING_STORAGE, is_lasting=True),
+    # A boot leaves it unmounted again, and does with its services what the last boot did.
+    HazardKind.UNMOUNTED_STORAGE: _Rule((Effect.STARTS_SERVICE,), MISSING_STORAGE, is_lasting=True),
+    HazardKind.UNFINISHED_COMMAND: _Rule(_STARTS_SERVICES, AFTER_COMMAND, is_lasting=True),
+    HazardKind.SHARED_OUTAGE: _Rule((Effect.STOPS_MACHINE,), TOGETHER),
+    HazardKind.BUSY: _Rule((Effect.STOPS_MACHINE,), FAILED_OPERATION),
+}
+
+_CHANGE_SYSTEMS: Final = ("update", "rollback", "recover")
+
+
+@dataclass(frozen=True)
+class Hazard:
+    """`text`: whole sentences that name the node."""
+
+    kind: HazardKind
+    text: str
+
+    @property
+    def recipe(self) -> Recipe:
+        return _RULES[self.kind].recipe
+
+    @property
+    def is_lasting(self) -> bool:
+        return _RULES[self.kind].is_lasting
+
+
+def hazards_of(
+    effects: Collection[Effect],
+    state: NodeState,
+    failed: Sequence[FailedOperation],
+    *,
+    blockers: Iterable[Blocker] = (),
+    have_others_fallen_silent: bool = False,
+) -> tuple[Hazard, ...]:
+    """Return all reasons against any of these effects on a node.
+
+    Args:
+        failed: the failed operations that nobody has dealt with.
+        blockers, have_others_fallen_silent: what the node and its neighbours have just said, if they were asked.
+    """
+    own_failures = [each for each in failed if each.row_of(state.name) is not None]
+    found = [*_of_people(state, own_failures), *_of_storage(state), *_of_command(state, own_failures)]
+    if state.signs.outage or have_others_fallen_silent:
+        text = f"Other nodes fell silent together with {state.name}, so it may be running."
+        found.append(Hazard(HazardKind.SHARED_OUTAGE, text))
+    found += (Hazard(HazardKind.BUSY, f"{state.name} is busy. {each.sentence()}") for each in blockers)
+    return tuple(each for each in found if any(effect in effects for effect in _RULES[each.kind].effects))
+
+
+def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Iterator[Hazard]:
+    node = state.name
+    if (pen := state.console.pen) is not None:
+        yield Hazard(HazardKind.CONSOLE_IN_USE, f"{pen.user} is typing on the console of {node}.")
+    is_off = state.expected in (Expected.OFF, Expected.DRAINED) and state.power.value is Power.OFF
+    if state.holds_system and (is_off or state.expected is Expected.RESCUE):
+        act = f"switched {node} off" if is_off else f"booted {node} for a rescue"
+        yield Hazard(HazardKind.TAKEN_OUT, f"A person has {act}.")
+    if not accepts_login(state):  # whatever it ran has ended, and its next boot is the staged one in any case
+        return
+    if state.is_staged:
+        yield Hazard(HazardKind.STAGED_SYSTEM, f"A person has staged a system for the next boot of {node}.")
+    is_left_by_us = any(each.kind in _CHANGE_SYSTEMS and each.has_disturbed(node) for each in own_failures)
+    if state.finding(GENERATION_DRIFT) and not is_left_by_us:
+        text = f"{node} runs another system than it boots next, so somebody may be testing one."
+        yield Hazard(HazardKind.TESTED_SYSTEM, text)
+
+
+def _of_storage(state: NodeState) -> Iterator[Hazard]:
+    if any(map(state.finding, OF_LOST_STORAGE)):
+        text = f"{state.name} has lost a file system, array or pool, and its services must not start without it."
+        yield Hazard(HazardKind.LOST_STORAGE, text)
+    if state.finding(STORAGE_NOT_MOUNTED):
+        text = f"A file system of {state.name} is not mounted, so check first that its services do not need it."
+        yield Hazard(HazardKind.UNMOUNTED_STORAGE, text)
+
+
+def _of_command(state: NodeState, own_failures: Sequence[FailedOperation]) -> Iterator[Hazard]:
+    """A node can be well and in service after its command has failed, as with `--no-drain`."""
+    if any(each.has_unfinished_command(state.name) for each in own_failures):
+        text = f"The command of an earlier `reboot --run` has failed on {state.name}, and its work may be half done."
+        yield Hazard(HazardKind.UNFINISHED_COMMAND, text)
+    elif state.may_write_firmware:
+        text = f"{state.name} was not seen to be well since the command of `reboot --run`, which may still be at work."
+        yield Hazard(HazardKind.UNFINISHED_COMMAND, text)

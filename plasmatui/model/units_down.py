@@ -1,0 +1,23 @@
+"""The units of a node that do not run, by what systemd says of them."""
+
+import msgspec
+
+
+class UnitsDown(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One reading. The first three fields have the units of the node's services.
+
+    Attributes:
+        failed: systemd has given up on them.
+        stopped: they are inactive without a failure, as after `systemctl stop`.
+        crashing: they have crashed, and systemd will restart them by itself.
+        others: the failed units that belong to no service.
+    """
+
+    failed: tuple[str, ...] = ()
+    stopped: tuple[str, ...] = ()
+    crashing: tuple[str, ...] = ()
+    others: tuple[str, ...] = ()
+
+    @property
+    def of_services(self) -> tuple[str, ...]:
+        return tuple(sorted((*self.failed, *self.stopped, *self.crashing)))

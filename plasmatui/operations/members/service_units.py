@@ -1,0 +1,26 @@
+"""Finds the units of a node's services in a reading of systemd, for monitoring and for `recover`."""
+
+from __future__ import annotations
+
+from plasmatui.inventory.inventory import NO_UNIT, Inventory
+from plasmatui.model.units_down import UnitsDown
+from plasmatui.remote.units import Units, is_ignored
+
+
+def service_units(inventory: Inventory, node: str) -> tuple[str, ...]:
+    entry = inventory.nodes.get(node)
+    profile = inventory.profiles.get(entry.profile) if entry is not None else None
+    services = (inventory.services.get(name) for name in (profile.services if profile is not None else ()))
+    return tuple(each.unit_name for each in services if each is not None and each.unit_name != NO_UNIT)
+
+
+def units_down(units: Units, inventory: Inventory, node: str) -> UnitsDown:
+    own = {name: unit for name in service_units(inventory, node) if (unit := units.get(name)) is not None}
+    own_names = {*own, *(unit.id for unit in own.values())}
+    others = (name for name in units.failed if name not in own_names)
+    return UnitsDown(
+        failed=tuple(name for name, unit in own.items() if unit.active == "failed"),
+        stopped=tuple(name for name, unit in own.items() if unit.active == "inactive"),
+        crashing=tuple(name for name, unit in own.items() if unit.crashed),
+        others=tuple(name for name in others if not is_ignored(name, inventory.policy.ignore_units)),
+    )
