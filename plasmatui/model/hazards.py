@@ -65,10 +65,11 @@ _CHANGE_SYSTEMS: Final = ("update", "rollback", "recover")
 
 @dataclass(frozen=True)
 class Hazard:
-    """`text`: whole sentences that name the node."""
+    """`text`: whole sentences that name the node. `is_acute`: no plan has accepted it, whatever its kind."""
 
     kind: HazardKind
     text: str
+    is_acute: bool = False
 
     @property
     def recipe(self) -> Recipe:
@@ -76,7 +77,7 @@ class Hazard:
 
     @property
     def is_lasting(self) -> bool:
-        return _RULES[self.kind].is_lasting
+        return _RULES[self.kind].is_lasting and not self.is_acute
 
 
 def hazards_of(
@@ -85,16 +86,17 @@ def hazards_of(
     failed: Sequence[FailedOperation],
     *,
     blockers: Iterable[Blocker] = (),
+    is_silent: bool = False,
     have_others_fallen_silent: bool = False,
 ) -> tuple[Hazard, ...]:
     """Return all reasons against any of these effects on a node.
 
     Args:
         failed: the failed operations that nobody has dealt with.
-        blockers, have_others_fallen_silent: what the node and its neighbours have just said, if they were asked.
+        blockers, is_silent, have_others_fallen_silent: what the node and its neighbours have just said, if they were asked.
     """
     own_failures = [each for each in failed if each.row_of(state.name) is not None]
-    found = [*_of_people(state, own_failures), *_of_storage(state), *_of_command(state, own_failures)]
+    found = [*_of_people(state, own_failures), *_of_storage(state), *_of_command(state, own_failures, is_silent)]
     if state.signs.outage or have_others_fallen_silent:
         text = f"Other nodes fell silent together with {state.name}, so it may be running."
         found.append(Hazard(HazardKind.SHARED_OUTAGE, text))
@@ -129,9 +131,12 @@ def _of_storage(state: NodeState) -> Iterator[Hazard]:
         yield Hazard(HazardKind.UNMOUNTED_STORAGE, text)
 
 
-def _of_command(state: NodeState, own_failures: Sequence[FailedOperation]) -> Iterator[Hazard]:
+def _of_command(state: NodeState, own_failures: Sequence[FailedOperation], is_silent: bool) -> Iterator[Hazard]:
     """A node can be well and in service after its command has failed, as with `--no-drain`."""
-    if any(each.has_unfinished_command(state.name) for each in own_failures):
+    if state.may_write_firmware and is_silent:  # staged firmware is written in any later boot
+        text = f"{state.name} may be writing firmware after a command of `reboot --run`."
+        yield Hazard(HazardKind.UNFINISHED_COMMAND, text, is_acute=True)
+    elif any(each.has_unfinished_command(state.name) for each in own_failures):
         text = f"The command of an earlier `reboot --run` has failed on {state.name}, and its work may be half done."
         yield Hazard(HazardKind.UNFINISHED_COMMAND, text)
     elif state.may_write_firmware:

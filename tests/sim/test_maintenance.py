@@ -13,7 +13,6 @@ from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodePlan, PowerOrder, RebootOrder, RecoverOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.operations.members.silence import Life, Signs, require_restartable
 from plasmatui.operations.runner import rolling
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.update import reboot_need, restart
@@ -289,11 +288,14 @@ def test_start_whose_answer_is_lost_is_repeated_and_the_command_is_not(rack, mon
     assert (record.state, len(calls), runs(rack, "node04")) == (DONE, 2, 1), told(record)
 
 
-def test_no_rollback_turns_to_the_bmc_of_a_node_that_may_write_firmware():
-    work = Mock(**{"site.state.return_value": NodeState("node04", may_write_firmware=True)})
-    work.site.machines.unusable.return_value = None
-    with pytest.raises(NodeFailedError, match="may be writing firmware"):
-        require_restartable(work, Signs(Life.DEAD))
+def test_no_rollback_turns_to_the_bmc_of_a_node_that_may_write_firmware(rack):
+    operator = Operator(rack)
+    operator.run(order("false"), "node04")
+    release(rack, 1, kernel="6.12.99")
+    rack.rack.fault("node04", "update-panics")
+    number = operator.start(UpdateOrder(), "node04")
+    row = operator.wait(number, "a question", lambda each: each.nodes[0].state is HELD, 3000).nodes[0]
+    assert ("may be writing firmware" in row.question, machine(rack, "node04").counters.orders) == (True, 0)
 
 
 @pytest.mark.many

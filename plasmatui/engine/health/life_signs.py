@@ -228,6 +228,8 @@ class LifeSignWatch:
         if movement != node.movement:
             node.movement, node.moved = movement, now
             node.stopped = now if outcome == "stopped" else None
+            if outcome == "healthy" and node.silence is not None:  # if nobody watches, no login follows to end it
+                node.silence.has_failed_operation = False
         if state.power.value is not Power.UNKNOWN:
             was_off, node.was_off = node.was_off, state.power.value is Power.OFF
             if was_off and not node.was_off:

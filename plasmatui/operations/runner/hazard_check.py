@@ -138,7 +138,12 @@ class HazardCheck:
         blockers = await blockers_of(node, site) if stops else ()
         is_cut_off = is_own_decision and blockers is None and await self._is_cut_off()
         found = hazards_of(
-            effects, site.state(node), site.failed(), blockers=blockers or (), have_others_fallen_silent=is_cut_off
+            effects,
+            site.state(node),
+            site.failed(),
+            blockers=blockers or (),
+            is_silent=blockers is None,
+            have_others_fallen_silent=is_cut_off,
         )
         open_ = (each for each in found if each.kind not in self._accepted)
         if not is_own_decision:
