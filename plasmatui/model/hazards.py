@@ -93,7 +93,7 @@ def hazards_of(
 
     Args:
         failed: the failed operations that nobody has dealt with.
-        blockers, is_silent, have_others_fallen_silent: what the node and its neighbours have just said, if they were asked.
+        blockers, is_silent, have_others_fallen_silent: fresh readings of the node and its neighbours, if any.
     """
     own_failures = [each for each in failed if each.row_of(state.name) is not None]
     found = [*_of_people(state, own_failures), *_of_storage(state), *_of_command(state, own_failures, is_silent)]
