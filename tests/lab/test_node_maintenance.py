@@ -56,7 +56,7 @@ def test_command_finds_what_a_login_finds_and_its_last_lines_are_true(container)
     assert [line for line in log_of(container, 2) if line.isdigit()] == [str(each) for each in range(1, 200001)]
     assert container.json("ops", "show", "2")["operation"]["nodes"]["node01"]["evidence"][-2:] == ["200000", "cause"]
 
-    flood = "yes | head -c 300000000; du -sk /run/plasmatui-run-*/ | sort -n | tail -n 1; exit 1"
+    flood = "yes $(printf %0999d 0) | head -c 300000000; du -sk /run/plasmatui-run-*/ | sort -n | tail -n 1; exit 1"
     assert container.order(*REBOOT, flood) == 1
     kilobytes = container.json("ops", "show", "3")["operation"]["nodes"]["node01"]["evidence"][-1].split()[0]
     assert int(kilobytes) < 6000
