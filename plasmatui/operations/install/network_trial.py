@@ -46,7 +46,7 @@ RETURN_TIMEOUT: Final = 2.0 * DURATION
 STEP: Final = Step(
     "try-network",
     "Try the new system's network in the installer, under a timer that restores the installer's own",
-    "systemd-run in the installer: systemd-networkd with the new system's files, or its scripts",
+    "systemd-run in the installer: systemd-networkd with the new system's files",
     4 * RETURN_TIMEOUT,
     proof="a new SSH login succeeds through that network",
     effect=Effect.HARMLESS,
