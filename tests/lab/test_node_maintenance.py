@@ -112,6 +112,19 @@ until test -e /run/locked; do kill -0 $! || exit; sleep 0.2; done
 """
 """Another apt takes the lock of the lists just before the recipe begins."""
 
+SLOW_UPGRADE = """
+echo 'DPkg::Pre-Invoke { "touch /run/locked; until test -e /run/go; do sleep 0.2; done"; };' >/run/slow.conf
+apt-get update
+systemd-run --unit=upgrade -E PATH -E LD_LIBRARY_PATH apt-get -c /run/slow.conf -y -o Dpkg::Options::=--force-confold upgrade
+until test -e /run/locked; do systemctl -q is-active upgrade || exit; sleep 0.2; done
+"""
+
+INHIBIT = """
+systemctl start systemd-logind
+systemd-run --unit=flash systemd-inhibit --what=shutdown --who=flash sleep 900
+until systemd-inhibit --list | grep -q flash; do sleep 0.2; done
+"""
+
 
 def test_debian_recipe_waits_for_another_apt_upgrades_and_reboots_once(container):
     copied = container.lab.run("bash", "-ec", COPY_APT, "bash", JUMP_HOST / "root", *SSH)
@@ -131,6 +144,30 @@ def test_debian_recipe_waits_for_another_apt_upgrades_and_reboots_once(container
 
     boot = container.boot_id()
     assert (container.order("reboot", *options, command, "--settle", "10"), container.boot_id()) == (0, boot)
+
+
+def test_reboot_waits_for_apt_and_for_an_inhibitor_unless_that_is_overridden(container):
+    def waits_for(words):
+        return words in container.json("ops", "show", "1")["operation"]["nodes"]["node01"]["message"]
+
+    copied = container.lab.run("bash", "-ec", COPY_APT, "bash", JUMP_HOST / "root", *SSH)
+    assert copied.returncode == 0, copied.stderr
+    container.ssh(OLD_PACKAGE)
+    container.ssh(SLOW_UPGRADE)
+    boot = container.boot_id()
+    assert container.order("reboot", "--settle", "10", "--detach") == 0
+    container.lab.wait_for(lambda: waits_for("A package manager is at work"), "the wait for apt")
+    container.ssh(INHIBIT + "touch /run/go")
+    container.lab.wait_for(lambda: waits_for("inhibitor") and not waits_for("package"), "the wait for the inhibitor")
+    assert container.boot_id() == boot
+    container.ssh("systemctl stop flash")
+    assert container.plasmatui("ops", "follow", "1") == 0
+    assert (container.ssh("dpkg-query -W app").split(), container.boot_id() != boot) == (["app", "2"], True)
+
+    boot = container.boot_id()
+    container.ssh(INHIBIT)
+    assert container.order("reboot", "--settle", "10", "--override", "busy") == 0
+    assert container.boot_id() != boot
 
 
 AS_RELEASED = r"""
