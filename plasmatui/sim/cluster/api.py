@@ -69,6 +69,10 @@ class Api:
                 linked = node.runs("chainfire") and cluster.groups["chainfire"].quorum
                 body["chainfire"] = "connected" if linked else "disconnected"
             return body
+        if "dependency-down" in node.faults:
+            return {"status": "unhealthy", "database": "disconnected"}
+        if node.is_starting(service):
+            return {"status": "unhealthy", "error": "starting"}
         if service == "iam":
             if cluster.groups["flaredb"].quorum and node.runs("flaredb"):
                 return {"database": "connected", "version": VERSION}

@@ -59,6 +59,12 @@ class ClusterNode:
         """Whether a service's unit is active."""
         return self.units is not None and self.units.is_active(service)
 
+    def is_starting(self, service: str) -> bool:
+        """Whether a service runs, and is not ready yet because of the fault `slow-start`."""
+        if "slow-start" not in self.faults or self.units is None or not self.runs(service):
+            return False
+        return self.units.age(service) < self.faults.number("slow-start")
+
 
 class Certificates:
     """TLS contexts of the nodes' services. They are made at the first connection.

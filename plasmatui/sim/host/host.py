@@ -43,6 +43,7 @@ class Host:
         up: answers SSH. used: a command was run over SSH. cut: breaks the SSH connections.
         network_changed: called when another system was activated.
         marked: running programs by a variable of their environment, `NAME=VALUE`.
+        unlocked_after: the uptime at which a person has mounted /srv/vault; None while that is locked.
         switching: an activation runs. broken: the system does not complete its boot.
     """
 
@@ -74,6 +75,7 @@ class Host:
         self.switching = False
         self.systemd_restarts = False
         self.broken = False
+        self.unlocked_after: float | None = None
         self.cut: Callable[[], None] = _nothing_open
         self.network_changed: Callable[[], None] = _nothing_open
         self.target: dict[str, Build] = {}

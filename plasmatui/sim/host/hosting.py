@@ -12,6 +12,7 @@ from plasmatui.sim.host.file_tree import FileTree
 from plasmatui.sim.host.flawed_unit import start_flawed_unit
 from plasmatui.sim.host.host import HOST_KEY, Host
 from plasmatui.sim.host.host_keys import public_key
+from plasmatui.sim.host.mounts import VAULT_SERVICES
 from plasmatui.sim.host.system import BASE_UNITS, InstalledSystem, past_builds
 from plasmatui.sim.machine import boot_text
 from plasmatui.sim.machine.boot import Boot
@@ -113,6 +114,9 @@ class Hosting(ABC):
             if number in system.deleted and build.path not in system.store:  # the garbage collector has removed it
                 self.host.broken = True
             system.boot(number, self.host.boot_id)
+            if "unlocked-by-hand" in self.faults:
+                for unit in filter(None, map(system.units.find, VAULT_SERVICES)):
+                    unit.enabled = False
             if "first-boot-timeout" in self.faults and system.boots == 1 and system.booted is not None:
                 for service in system.booted.services:
                     system.units[service].stuck = True
@@ -142,7 +146,7 @@ class Hosting(ABC):
             start_flawed_unit(host)
             for fault in busy.TIMED:
                 busy.start_timer(host, fault)
-        elif unit in host.units:
+        elif unit in host.units and host.units[unit].enabled:
             host.units.start(unit)
 
     def end_host(self) -> None:

@@ -24,6 +24,14 @@ class Mount:
 DATA = Mount("/srv/data", "/dev/sdy", "xfs", 400 * GIB, 31 * GIB)
 """Each installed system mounts this with `nofail`. Its disk is not among the machine's, so no installation sees it."""
 
+VAULT = Mount("/srv/vault", "/dev/mapper/vault", "xfs", 200 * GIB, 12 * GIB)
+VAULT_SERVICES = ("iam", "prismnet")
+"""With the fault `unlocked-by-hand`, a person mounts this after each boot, and then starts these services."""
+
+
+def is_vault_locked(host: Host) -> bool:
+    return "unlocked-by-hand" in host.faults and host.unlocked_after is None
+
 
 def _finds_data_disk(host: Host) -> bool:
     if host.system is None or "data-disk-gone" in host.faults:
@@ -35,7 +43,9 @@ def fstab(host: Host) -> str:
     """Return the table of fstab(5) of an installed system."""
     own = (mount for mount in mounts(host) if mount.target in ("/", "/boot"))
     lines = [f"{mount.source} {mount.target} {mount.filesystem} defaults 0 2\n" for mount in own]
-    return "".join(lines) + f"{DATA.source} {DATA.target} {DATA.filesystem} nofail 0 2\n"
+    optional = (DATA, VAULT) if "unlocked-by-hand" in host.faults else (DATA,)
+    lines += (f"{mount.source} {mount.target} {mount.filesystem} nofail 0 2\n" for mount in optional)
+    return "".join(lines)
 
 
 def mounts(host: Host) -> list[Mount]:
@@ -54,6 +64,8 @@ def mounts(host: Host) -> list[Mount]:
                 found.append(Mount(partition.mountpoint, path, partition.filesystem, partition.size, used))
     if _finds_data_disk(host):
         found.append(DATA)
+    if host.unlocked_after is not None:
+        found.append(VAULT)
     found.append(Mount("/run", "tmpfs", "tmpfs", memory // 4, 12 << 20))
     return sorted(found, key=lambda mount: mount.target)
 
@@ -63,6 +75,18 @@ def partitions(host: Host, disk: Disk) -> list[Partition]:
     if host.installer and disk is host.disks[0] and "disko-device-busy" in host.faults:
         return [*disk.partitions, Partition(9, "old", "ext4", 40 * GIB, BUSY)]
     return disk.partitions
+
+
+def unit_times(host: Host, name: str) -> dict[str, str]:
+    """Return the properties by which systemd shows that /srv/vault was mounted after the boot, in microseconds."""
+    if host.unlocked_after is None:
+        return {}
+    if name == "multi-user.target":
+        return {"ActiveEnterTimestampMonotonic": "1000000"}
+    if name != VAULT.target:
+        return {}
+    mounted = str(int(host.unlocked_after * 1e6))
+    return {"Where": name, "InactiveExitTimestampMonotonic": mounted, "ActiveEnterTimestampMonotonic": mounted}
 
 
 def mountinfo(host: Host) -> str:

@@ -140,6 +140,10 @@ class Units:
         unit = self._units.get(full_name(name))
         return unit is not None and unit.state is UnitState.ACTIVE
 
+    def age(self, name: str) -> float:
+        """Return the seconds since a unit's last change of state."""
+        return self._wall() - self[name].since
+
     def start(self, name: str) -> None:
         """Start a unit that is not active.
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterator
 
 from plasmatui.sim.machine.boot import Boot
@@ -81,6 +82,15 @@ def while_running(facts: Boot, seconds: float, pause: int) -> Iterator[Step]:
     yield from lines
     yield line(0.001, f"[{seconds + 0.002:12.6f}] Rebooting in {pause} seconds..")
     yield Step(pause)
+
+
+def soft_lockup(seconds: float) -> Iterator[Step]:
+    """Reports of a stuck CPU, without an end. The watchdog looks every 4 s, and reports again after twice
+    `watchdog_thresh`, which is 10 s by default (kernel/watchdog.c)."""
+    yield Step(0.0, b"\r\n")
+    for stuck in itertools.count(24, 24):
+        report = f"watchdog: BUG: soft lockup - CPU#2 stuck for {stuck}s! [kworker/2:1:88]"
+        yield line(24.0, f"[{seconds + stuck:12.6f}] {report}")
 
 
 def out_of_memory(facts: Boot, seconds: float) -> Iterator[Step]:

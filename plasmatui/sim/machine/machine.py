@@ -76,7 +76,7 @@ class Machine(Hosting):
         powered: power state that the BMC reports.
         flags: the boot override; booted: the device of the last boot.
         interrupted: the programs and units that were at work when a command restarted it or switched it off.
-        has_lost_mains: the last power event of its chassis status.
+        has_lost_mains: the last power event of its chassis status. is_off_for_mains: that loss found it running.
         has_vanished: it froze, was unplugged or tests itself for long, so no kernel could refuse a connection.
     """
 
@@ -97,7 +97,7 @@ class Machine(Hosting):
         self.tireless = tireless
         self.powered = False
         self.has_vanished = False
-        self.has_lost_mains = False
+        self.has_lost_mains = self.is_off_for_mains = False
         self.interrupted: list[str] = []
         self._is_without_mains = False
         self._is_lid_open = False
@@ -170,11 +170,11 @@ class Machine(Hosting):
         """Lose or regain power. A machine that ran starts again, as with the power restore policy "previous"."""
         if new == "supply-failed":
             self.sel.log(sdr.POWER_SUPPLY, sdr.SECOND_SUPPLY, bytes([sdr.INPUT_LOST, 0xFF, 0xFF]))
-        if new == "kernel-hangs":
+        if new in ("kernel-hangs", "soft-lockup"):
             self.faults.clear(new)  # it strikes once, and a reset ends it
             if self.system is not None:
                 self.has_vanished = True
-                self._run(self._freeze())
+                self._run(self._freeze() if new == "kernel-hangs" else self._lock_up())
         if new == "system-disk-gone" and self.system is not None:
             self._run(self._crash())
         if new in busy.TIMED and self.host is not None:
@@ -192,7 +192,7 @@ class Machine(Hosting):
             if self._task is not None:
                 self._task.cancel()
             if self.powered:
-                self._waits_for_power = True
+                self._waits_for_power = self.is_off_for_mains = True
                 self._switched_off()
         elif self._waits_for_power:
             self._waits_for_power = False
@@ -233,6 +233,7 @@ class Machine(Hosting):
     async def _lose_mains(self) -> None:
         """For so short a time that nobody misses the BMC."""
         await self._power_off()
+        self.is_off_for_mains = True
         self._mains_returned()
 
     async def _power_off(self) -> None:
@@ -268,6 +269,11 @@ class Machine(Hosting):
         self.end_host()
         self._enter(Phase.STUCK)
 
+    async def _lock_up(self) -> None:
+        uptime = self._uptime() + 30
+        await self._freeze()
+        await Player(self.line, self.clock).play(crashes.soft_lockup(uptime))
+
     async def _crash(self) -> None:
         """Panic, and restart as with the kernel's argument `panic=10`."""
         boot = self._boot
@@ -300,7 +306,7 @@ class Machine(Hosting):
 
     def _switched_on(self) -> None:
         self.powered = True
-        self.has_lost_mains = False
+        self.has_lost_mains = self.is_off_for_mains = False
         self._sent_back = False
         self.counters.powered_on += 1
         self.sel.log(sdr.ACPI_STATE, 43, b"\x00\xff\xff")
@@ -446,7 +452,8 @@ class Machine(Hosting):
                 self.line.write(hostile.fragment(numbers))
                 continue
             await asyncio.sleep(numbers.uniform(*background.IDLE_PAUSE))
-            shell.interrupt_line(f"[{self._uptime() + 30:12.6f}] {numbers.choice(background.IDLE_LINES)}")
+            if "quiet-when-idle" not in self.faults:
+                shell.interrupt_line(f"[{self._uptime() + 30:12.6f}] {numbers.choice(background.IDLE_LINES)}")
 
     def _is_time_to_crash(self) -> bool:
         crashes_now_and_then = "kernel-crashes" in self.faults and self.system is not None

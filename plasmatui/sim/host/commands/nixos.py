@@ -226,7 +226,9 @@ class _Switch:
         return [f"{service}.service" for service in self._build.services if units.is_active(service)]
 
     def _added(self) -> list[str]:
-        return [f"{service}.service" for service in self._build.services if not self._system.units.is_active(service)]
+        units = self._system.units
+        wanted = (service for service in self._build.services if service not in units or units[service].enabled)
+        return [f"{service}.service" for service in wanted if not units.is_active(service)]
 
     def _dropped(self) -> list[str]:
         old = self._system.current

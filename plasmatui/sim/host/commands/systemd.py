@@ -16,6 +16,7 @@ from plasmatui.sim.host import busy
 from plasmatui.sim.host.backup_unit import update_backup_unit
 from plasmatui.sim.host.commands.arguments import Options
 from plasmatui.sim.host.commands.journal import short_form
+from plasmatui.sim.host.mounts import unit_times
 from plasmatui.sim.host.shell import Call, Command, no_input
 from plasmatui.sim.host.units import Unit, UnitState, full_name
 
@@ -204,7 +205,7 @@ async def _show(call: Call, options: Options, names: list[str]) -> int:
     names = [each for name in names for each in (fnmatch.filter(loaded, name) if "*" in name else (name,))]
     for place, name in enumerate(names):
         unit = call.host.units.find(name)
-        values = _properties(unit, name)
+        values = _properties(unit, name) | unit_times(call.host, name)
         if place:
             call.say("")
         chosen = {key: value for key, value in values.items() if not wanted or key in wanted}
