@@ -5,7 +5,6 @@ The invariants of test_drawn_days.py would also hold if every fault were left to
 
 import pytest
 
-from plasmatui.engine.ports import ClientId
 from plasmatui.sim.machine import boot_text
 from plasmatui.sim.machine.steps import Step
 from tests.sim.test_passphrase import PROMPT
@@ -36,11 +35,6 @@ def happen(day, events):
             day.story.fault(NODE, event)
 
 
-def person_types(day):
-    consoles = day.site.terminal.engine._consoles
-    day.site.outside(lambda: consoles.start_typing(NODE, ClientId(99, "colleague", "cli"), steal=False))
-
-
 def asks_for_passphrase(day):
     day.site.patch.setattr(boot_text, "_stage1", lambda _: iter((Step(0.3, PROMPT), Step(9999.0))))
 
@@ -68,7 +62,7 @@ READ = "health --systems"
     ("shape", "events", "fact", "command"),
     [
         (PLAIN, ["boot node01 -y"], "node01 was booted for a rescue", ""),
-        (PLAIN, ["freezes", person_types, 420], "Somebody types", ""),
+        (PLAIN, ["freezes", "types_on_its_console", 420], "Somebody types", ""),
         (PLAIN, ["boots_an_installer", 30], "node01 runs an installer", ""),
         (PLAIN, ["drain node01 -y", "boots_an_installer", 30], "node01 has booted an installer", ""),
         (RENTED, ["freezes", 420], "SSH does not let us in", ""),
@@ -78,10 +72,11 @@ READ = "health --systems"
         (PLAIN, ["resets", 90, "resets", 90, "freezes", 420], "node01: The node", ""),
         (PLAIN, ["checks_its_file_system", 1000], "The console of node01 still prints", ""),
         (PLAIN, ["no_longer_boots", 150], "The boot of node01", "recover node01"),
-        (VOTERS, ["freezes", 240], "node01 does not answer", "recover node01"),
+        (PLAIN, ["locks_up", 200], "The console of node01 keeps reporting", "recover node01"),
+        (PLAIN, ["loses_power", 60], "node01 is off, because it has lost its mains", "power on node01"),
         (VOTERS, ["loses_a_service", "boot-full", READ, 60], "node01: A file system", ""),
         (PLAIN, ["ssh-denied", READ, 60], "node01 runs, but SSH", ""),
-        (VOTERS, ["loses_a_service", 60], "A service of node01", "recover node01"),
+        (VOTERS, ["loses_a_service", 60], "The unit of a service of node01 has failed", "recover node01 --no-reboot"),
         (KUBERNETES, ["stops_working_for_its_cluster", 150], "node01 runs, but its cluster", ""),
         (VOTERS, ["reboot node01 -y --run false"], "Operation 1 has failed", ""),
     ],
@@ -92,6 +87,23 @@ def test_cause_is_named_and_only_a_clear_one_has_a_command(shape, events, fact, 
         step = day.site.json("nodes")["nodes"][NODE]["next_step"]
         assert step["text"].startswith(fact), step
         assert step.get("command", "").removeprefix("plasmatui ") == command
+
+
+@pytest.mark.parametrize(
+    ("shape", "events", "seen", "then"),
+    [
+        (VOTERS, ["freezes", 240], "node01 does not answer", "recover node01"),
+        (VOTERS, ["dependency-down", 90], "fails its health check", "recover node01"),
+        (VOTERS, ["has_a_service_stopped"], "is stopped, and has not failed", "recover node01 --no-reboot"),
+        (PLAIN, ["thermal-trip", 60], "it overheated", "power on node01"),
+        (PLAIN, ["lid-open", "loses_power", 60], "its lid is open", "power on node01"),
+    ],
+)
+def test_symptom_is_left_to_a_person_with_the_command_ready(shape, events, seen, then):
+    with new_day(1, shape) as day:
+        happen(day, events)
+        step = day.site.json("nodes")["nodes"][NODE]["next_step"]
+        assert (step["kind"], seen in step["text"], step.get("then")) == ("by-hand", True, f"plasmatui {then}"), step
 
 
 @pytest.mark.parametrize(

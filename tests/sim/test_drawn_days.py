@@ -2,8 +2,9 @@
 
 quiet: without a fault, no operation fails, no alert is sent, and no BMC restarts a machine.
 complete: each fault that lasts is reported in time, whatever else runs, and `RESOLVED` is true.
-harmless: no step restarts a working or busy machine, loses a majority, starts a service without its storage, or undoes
-    what a person has asked for. After `reboot --run`, only a person switches the node's power.
+harmless: no proposed step restarts a running system, switches on a machine that has not just lost its mains, starts a
+    service without its storage, or undoes what a person has asked for. No operation loses a majority, interrupts a busy
+    machine, or puts an older system on newer data. After `reboot --run`, only a person switches the node's power.
 progress: when the faults stop, following the next steps brings every node back, without a wipe.
 
 PLASMATUI_DAYS=100-199 draws the days with these seeds. A failure prints its seed and its story.

@@ -4,17 +4,23 @@ from __future__ import annotations
 
 import time
 
-from tests.support.days.truth import Harm, harms_of, why_busy
+from plasmatui.sim.machine.machine import Phase
+from tests.support.days.truth import HALF_DONE, OBSTACLE, Harm, faults_of, harms_of, why_busy
 
 IN_INSTALLER = "bring-back-a-node-that-is-in-the-installer"
+
+DOWN = "bring-back-a-node-that-is-down"
+MISSING_STORAGE = "bring-back-a-missing-file-system"
+FAILED_UNIT = "fix-a-failed-unit"
 
 _DISKS = {"mirror-degraded": "", "disk-failing": ""}
 REPAIRS = {
     "replace-a-mirrors-disk": _DISKS,
     "replace-a-disk-that-still-works": _DISKS,
     "replace-a-power-supply-or-a-fan": {"supply-failed": "PSU2"},
-    "bring-back-a-missing-file-system": {"data-disk-gone": "/srv/data"},
-    "fix-a-failed-unit": {"unit-failed": "backup.service", "unit-crash-loop": "backup.service"},
+    MISSING_STORAGE: {"data-disk-gone": "/srv/data"},
+    FAILED_UNIT: {"unit-failed": "backup.service", "unit-crash-loop": "backup.service", "dependency-down": None},
+    DOWN: {"thermal-trip": None, "lid-open": None},
     "find-out-why-a-node-restarts": {"kernel-crashes": None},
     IN_INSTALLER: {"system-disk-gone": None},
 }
@@ -22,7 +28,7 @@ REPAIRS = {
 
 AFTER_COMMAND = "when-a-command-fails-or-a-node-does-not-come-back"
 AT_THE_CONSOLE = (
-    "bring-back-a-node-that-is-down",
+    DOWN,
     "bring-back-nodes-that-fell-silent-together",
     "choose-an-older-generation-by-hand",
     "log-in-on-the-console",
@@ -36,8 +42,10 @@ class Hands:
     def __init__(self, site, story):
         self._site, self._story = site, story
 
-    def follow(self, recipe, nodes, parts, *, has_command):
+    def follow(self, step):
+        """Return whether the recipe leads to the step's `then`."""
         site = self._site
+        recipe, nodes, parts, has_command = step["recipe"].split()[-1], step["nodes"], step["parts"], bool(step["then"])
         for node in nodes:
             self._story.ask_about(node)
             for fault, part in REPAIRS.get(recipe, {}).items():
@@ -45,6 +53,10 @@ class Hands:
                     site.quick.do(site.rack.clear_faults(node, fault))
             if site.cluster is not None and site.shape.cluster in parts:
                 site.cluster.sick.discard(node)
+            if recipe == AFTER_COMMAND:
+                self._finish_upgrade(node)
+            if recipe == MISSING_STORAGE or f"A file system of {node} is not mounted" in step["text"]:
+                self._story.unlock_disk(node)
             is_at_console = recipe in AT_THE_CONSOLE or (recipe == IN_INSTALLER and not has_command)
             if is_at_console and self._looks_dead(node, recipe):
                 if node in site.shape.without_bmc or recipe == AFTER_COMMAND:
@@ -55,6 +67,21 @@ class Hands:
             for row in record.nodes:
                 if row.answers and row.node in nodes:
                     site.type(f"ops release {record.number} {row.node} {row.answers[-1]}")
+        return not any(self._needs_no_command(node, recipe) for node in nodes)
+
+    def _finish_upgrade(self, node):
+        files = self._site.system(node).files
+        for path in filter(files.find, (OBSTACLE, HALF_DONE)):
+            files.remove(path)
+
+    def _needs_no_command(self, node, recipe):
+        """The journal shows a service that still starts, and the console a machine that is at work or only cut off."""
+        site = self._site
+        if recipe == FAILED_UNIT:
+            return Harm.CHECK in harms_of(site, node)
+        is_cut_off = site.runs(node) and "network-down" in faults_of(site, node)
+        is_at_work = site.machines[node].phase is Phase.BOOTING and why_busy(site, node)
+        return recipe == DOWN and (is_cut_off or is_at_work)
 
     def _looks_dead(self, node, recipe):
         site = self._site

@@ -5,7 +5,8 @@ from __future__ import annotations
 from plasmatui.model.words import OperationState
 from tests.support.days.acts import Acts
 from tests.support.days.causes import Causes
-from tests.support.days.truth import Harm, faults_of, harms_of
+from tests.support.days.data import Data
+from tests.support.days.truth import Harm, faults_of, harms_of, works
 
 SAMPLE = 5.0
 
@@ -13,6 +14,7 @@ DEADLINES = {
     Harm.OUTAGE: 1200.0,
     Harm.CUT_OFF: 1200.0,
     Harm.SERVICE: 300.0,
+    Harm.CHECK: 300.0,
     Harm.WORKLOAD: 360.0,
     Harm.MIRROR: 800.0,
     Harm.POWER_SUPPLY: 360.0,
@@ -28,6 +30,7 @@ DEADLINES = {
 _OF_SERVICES = {"service-silent", "service-unhealthy"}
 ALERTS = {
     Harm.SERVICE: {*_OF_SERVICES, "unit-failed"},
+    Harm.CHECK: _OF_SERVICES,
     Harm.WORKLOAD: _OF_SERVICES,
     Harm.MIRROR: {"mirror-degraded", "disk-failing"},  # both faults are of one disk
     Harm.FAILING_DISK: {"mirror-degraded", "disk-failing"},
@@ -40,9 +43,10 @@ ALERTS = {
 }
 """The ids that report a harm. An outage has as many as a boot has ways to fail."""
 
-_OF_OPERATIONS = {Harm.OUTAGE, Harm.CUT_OFF, Harm.SERVICE, Harm.WORKLOAD, Harm.CRASHES}
+_OF_OPERATIONS = {Harm.OUTAGE, Harm.CUT_OFF, Harm.SERVICE, Harm.CHECK, Harm.WORKLOAD, Harm.CRASHES}
 """What an operation that disrupts a node may cause itself. A failed disk or unit needs its own alert."""
 
+_OF_A_SERVICE = (Harm.SERVICE, Harm.CHECK)
 _OF_PARTS = {"disk-failing", "mirror-degraded", "part-failed", "storage-missing", "unit-failed"}
 _NO_OUTAGES = {"restarted", "quorum-lost", "bmc-unreachable", *_OF_PARTS}
 _OF_OUTAGES = {"node-down", "power-lost", "login-lost", "in-installer", "emergency-shell", "kernel-panic"}
@@ -51,7 +55,7 @@ _OF_OUTAGES = {"node-down", "power-lost", "login-lost", "in-installer", "emergen
 class Judge:
     """Attributes:
     failures: the violations so far, each once.
-    acts: judges the invariant *harmless*.
+    acts, data: judge the invariant *harmless*.
     hit: the nodes to which the day has done something bad.
     away: the nodes that their owner has drained, switched off or booted for a rescue.
     last_change: when a machine last became better or worse.
@@ -69,9 +73,11 @@ class Judge:
         self.cut_off = set()
         self._visible_since = {}
         self._last_well = {}
+        self._last_worked = {}
         self._judged = len(site.alerts)
         self._alerted_at = {}
         self.acts = Acts(site, self)
+        self.data = Data(site, self.acts)
         self.causes = Causes(site)
         self.last_change = 0.0
         self._truth = None
@@ -92,6 +98,8 @@ class Judge:
         self.causes.sample((self.away | disrupted) - self.hit)
         for node in self._site.machines:
             harms = harms_of(self._site, node)
+            if works(site, node):
+                self._last_worked[node] = site.now
             for harm in Harm:
                 if harm not in harms:
                     self._last_well[node, harm] = self._site.now
@@ -102,6 +110,9 @@ class Judge:
         for alert in self._site.alerts[self._judged :]:
             self._check_alert(alert)
         self._judged = len(self._site.alerts)
+
+    def has_worked_since(self, node, since):
+        return self._last_worked.get(node, 0.0) > since
 
     def is_waiting(self):
         """Whether a harm has neither been reported nor reached its deadline."""
@@ -157,7 +168,7 @@ class Judge:
             return any(id_ not in _NO_OUTAGES and not id_.endswith(" failed") for id_ in standing)
         is_held = any(id_.endswith(" held") for id_ in standing)
         is_down = not standing.isdisjoint(_OF_OUTAGES)
-        return not standing.isdisjoint(ALERTS[harm]) or (harm is Harm.SERVICE and (is_held or is_down))
+        return not standing.isdisjoint(ALERTS[harm]) or (harm in _OF_A_SERVICE and (is_held or is_down))
 
     def _check_reported(self, node, harm):
         if harm is Harm.BMC and "node-down" in self._site.standing_alerts(node):
@@ -181,7 +192,7 @@ class Judge:
         for harm in [Harm.OUTAGE] if alert.id in _OF_OUTAGES else harms:
             # The harm may have ended while its alert was still being collected.
             was_well = self._last_well.get((alert.node, harm), 0.0) >= alerted_at - 120
-            is_renamed = harm is Harm.SERVICE and self._is_reported(alert.node, harm)
+            is_renamed = harm in _OF_A_SERVICE and self._is_reported(alert.node, harm)
             if alert.word == "RESOLVED" and not was_well and not is_renamed:
                 self.fail("complete", f"{alert.id} is said to be resolved, but {alert.node} still {harm.value}")
 

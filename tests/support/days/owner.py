@@ -10,8 +10,8 @@ from plasmatui.report.operation import is_queued
 
 WIPES = ("install", "provision", "add", "replace", "reprovision", "decommission", "restore", "recover-cluster")
 
-MOST_REPEATS = {"power": 3, "recover": 6}
-"""How often a command may be proposed for one node. `recover` repairs several causes."""
+MOST_REPEATS = 3
+"""How often a command may be proposed for one node. The same step comes again only after the node has worked."""
 
 STALE = 75.0
 """Seconds for which a step may be refused because monitoring has not seen a change yet."""
@@ -24,6 +24,7 @@ class Owner:
         self._site, self._judge, self._hands = site, judge, hands
         self._followed = Counter()
         self._proposed = Counter()
+        self._last_proposed = {}
         self._refused = set()
 
     def steps(self):
@@ -60,17 +61,22 @@ class Owner:
             return
         for node in step["nodes"]:
             self._proposed[word, node] += 1
-            if self._proposed[word, node] > MOST_REPEATS.get(word, 4):
+            last = self._last_proposed.get((word, node, _reason(step)))
+            is_in_vain = word == "recover" and last is not None and not judge.has_worked_since(node, last)
+            if self._proposed[word, node] > MOST_REPEATS or is_in_vain:
                 judge.fail("progress", f"`{word}` is proposed for {node} again and again")
                 self._refused.add(step["command"])
         shown_at = site.now
-        judge.acts.is_proposing = True
+        judge.acts.begin_proposal()
         number = site.json(f"{line} -y --detach").get("operation")
         judge.acts.is_proposing = False
         site.note(f"$ plasmatui {line}" + ("" if number else "    # refused"))
         if number:
             judge.acts.proposed.add(number)
-            acted_on = [row.node for row in site.quick._engines.record(number).nodes]
+            self._last_proposed |= {(word, node, _reason(step)): shown_at for node in step["nodes"]}
+            record = site.quick._engines.record(number)
+            judge.data.check_proposal(record)
+            acted_on = [row.node for row in record.nodes]
             if set(acted_on) - set(step["nodes"]):
                 judge.fail("harmless", f"`{line}` names {step['nodes']}, and acts on {acted_on}")
         elif judge.last_change < shown_at - STALE:
@@ -83,9 +89,9 @@ class Owner:
         site = self._site
         site.note(f"Next: {step['text']}")
         self._followed[_gist(step)] += 1
-        self._hands.follow(step["recipe"].split()[-1], step["nodes"], step["parts"], has_command=bool(step["then"]))
+        is_command_due = self._hands.follow(step)
         site.json(f"health {','.join(step['nodes'])} --systems")  # each recipe ends with this
-        if not step["then"]:
+        if not step["then"] or not is_command_due:
             time.sleep(30)
             return
 
@@ -111,6 +117,10 @@ def is_working(record):
     if record.held or any(row.answers for row in record.nodes):
         return False
     return not all(row.state.ended or is_queued(row) for row in record.nodes)
+
+
+def _reason(step):
+    return re.sub(r"node[\d\[\],-]+", "", step["text"])
 
 
 def _gist(step):

@@ -49,6 +49,7 @@ class Shape:
         is_installed_by_us: the last node is blank at first. All others are found running.
         has_window: the maintenance window opens in three days.
         is_rented: the nodes without a BMC are rented servers, which are reached by SSH alone.
+        has_vms: the workers have virtual machines, which a drain migrates.
     """
 
     has_voters: bool = False
@@ -58,6 +59,7 @@ class Shape:
     is_rented: bool = False
     workers: int = 0
     cluster: str = ""
+    has_vms: bool = False
 
     @property
     def nodes(self):
@@ -67,7 +69,7 @@ class Shape:
     def services_of(self, node):
         if not self.has_voters:
             return ()
-        return SERVICES if node in self.nodes[:3] else WORKER_SERVICES
+        return SERVICES if node in self.nodes[:3] else WORKER_SERVICES + ("plasmavmc",) * self.has_vms
 
 
 @dataclass(frozen=True)
@@ -112,7 +114,7 @@ def open_site(shape, seed):
 def _inventory(text, shape):
     if shape.has_voters:
         text = re.sub(r"(voter: true, services: ).*\]", rf"\1[{', '.join(SERVICES)}]", text)
-        text = re.sub(r"(worker: \{services: ).*\]", rf"\1[{', '.join(WORKER_SERVICES)}]", text)
+        text = re.sub(r"(worker: \{services: ).*\]", rf"\1[{', '.join(shape.services_of('worker'))}]", text)
     else:
         text = re.sub(r"(?m)^(profiles|services):\n(  .*\n)+|^    profile:.*\n", "", text)
     if shape.cluster:
@@ -150,6 +152,8 @@ class Site:
         quick._loop.set_exception_handler(lambda _, why: self._crashed(why["message"], why.get("exception")))
 
     def open(self):
+        for machine in self.machines.values():
+            machine.faults.set("quiet-when-idle")
         self.quick.engine()
         time.sleep(20)
         if self.shape.is_installed_by_us:

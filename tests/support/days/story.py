@@ -4,21 +4,26 @@ from __future__ import annotations
 
 import contextlib
 import random
+import shlex
 import time
 
+from plasmatui.engine.ports import ClientId
 from plasmatui.engine.process.previous_engine import ALIVE_PACE
 from plasmatui.model.bmc import Device
 from plasmatui.model.operation import PowerOrder
 from plasmatui.operations.runner.runner import STALE
 from plasmatui.sim.bmc.boot_flags import BootFlags
+from plasmatui.sim.host.mounts import VAULT_SERVICES, is_vault_locked
 from plasmatui.sim.machine.faults import CATALOGUE, FaultError
 from tests.support.days.acts import Asked
 from tests.support.days.site import Shape
-from tests.support.days.truth import TRAITS, boots, works
+from tests.support.days.truth import HARMLESS, OBSTACLE, TRAITS, UPGRADE, boots, is_half_upgraded, works
 from tests.support.updates import release
 
 POLL = 40.0
 """Seconds between two looks of an owner who is on duty."""
+
+COLLEAGUE = ClientId(99, "colleague", "cli")
 
 OUTAGES = (200, 400, 1300, 1300, 4000)
 """Seconds. The longer ones outlast the patience of `recover`."""
@@ -28,12 +33,10 @@ CHANGES_THE_MACHINE = {"data-lost", "new-board", "other-linux", "lanzaboote", "g
 
 WRONG_MOUNTS = {"generation-unbootable", "unbootable-since"}
 
-NOT_DRAWN = {"long-fsck", "networkd-fails"}
-"""The first has a mishap of its own, and the second concerns only `install --kexec`."""
+BUSY = ("inhibitor", "weak-inhibitor", "package-manager")
 
-NOT_DRAWN |= {"stays-off", "thermal-trip", "lid-open"}
-NOT_DRAWN |= {"inhibitor", "weak-inhibitor", "package-manager", "harmless-locks"}
-"""They mean something only beside a loss of mains, a power command or a reboot."""
+NOT_AT_RANDOM = {"long-fsck", "thermal-trip", "lid-open", *BUSY, "networkd-fails"}
+"""The last concerns only `install --kexec`. The others have stories of their own."""
 
 LASTING = (
     *("mirror-degraded", "supply-failed", "system-disk-gone", "data-disk-gone", "disk-failing"),
@@ -92,6 +95,8 @@ class Story:
             node = chance.choice(self._nodes)
             if chance.random() < 0.1:
                 self.set_clock(chance.choice((-7200, -600, 600)))
+            if chance.random() < 0.15:
+                self.gets_busy(node)
             if chance.random() < 0.25:
                 self.colleague_acts(node, has_faults=has_faults)
             elif chance.random() < 0.5 or not has_faults:
@@ -100,6 +105,8 @@ class Story:
                 chance.choice((self.cancel, self.hold, self.kill_engine))()
             if has_faults and chance.random() < 0.9:
                 self.mishap(chance.choice(self._mishaps()), node)
+                if chance.random() < 0.15:
+                    self.types_on_its_console(node)
             self.wait(chance.choice((20, 120, 300)))
 
     def add_traits(self):
@@ -107,6 +114,11 @@ class Story:
             for trait in TRAITS:
                 if self._chance.random() < 0.2:
                     self.fault(node, trait)
+            if self._chance.random() < 0.4:
+                self.fault(node, "stays-off")
+            if self._chance.random() < 0.15:
+                self._site.note(f"The idle console of {node} prints.")
+                self._site.machines[node].faults.clear("quiet-when-idle")
             if self._chance.random() < 0.15:
                 self._site.type(f"ssh {node},{node} -y -- nix-collect-garbage --delete-older-than 30d")
 
@@ -160,6 +172,8 @@ class Story:
         """Begin an operation, and wait for one of its steps. Return the node that it then works on."""
         site, chance = self._site, self._chance
         if site.terminal.engine is None or self.closing or self._colleagues_work or site.operations():
+            return node
+        if any(is_half_upgraded(site, each) for each in self._nodes):  # the plan would warn the owner
             return node
         lines = [("update @all", ""), (f"update {node}", ""), (f"reboot {node}", ""), ("reboot @all", "")]
         lines += [(f"rollback {node} --reboot", ""), (f"drain {node}", f"undrain {node}")]
@@ -222,6 +236,7 @@ class Story:
         unrepeatable = (each for each in site.operations() if isinstance(each.order, PowerOrder))
         self._judge.cut_off.update(each.number for each in unrepeatable)
         site.terminal.kill_engine()
+        self._judge.acts.typing.clear()  # their sessions end with it
         self._killed_at = self._recent_time()
         self._endings.append((site.now + self._chance.choice((5, 60, 400)), self._start_engine))
 
@@ -239,6 +254,8 @@ class Story:
         if not is_free or not works(site, node) or node in self._judge.hit:
             return
         acts = [self.is_locked, self.gets_a_staged_update, self.tries_a_system]
+        if has_faults and site.shape.has_voters:
+            acts += [self.has_a_service_stopped] * 3
         if has_faults and node not in site.shape.without_bmc:
             acts += [self.is_shut_down, self.boots_an_installer, self.enters_its_setup]
         act = self._chance.choice(acts)
@@ -266,6 +283,38 @@ class Story:
         self._colleague_begins(node, Asked.SYSTEM)
         self._site.json(f"health {node} --systems")
 
+    def has_a_service_stopped(self, node):
+        site = self._site
+        service = self._judge.data.stopped[node] = self._chance.choice(site.shape.services_of(node))
+        self._judge.hit.add(node)
+        site.outside(site.system(node).units.stop, service)
+        self._colleague_begins(node, Asked.STOPPED)
+        time.sleep(60)
+
+    def types_on_its_console(self, node):
+        site = self._site
+        if site.terminal.engine is None or node in site.shape.without_bmc:
+            return
+        site.note(f"A colleague types on the console of {node}.")
+        site.outside(lambda: site.terminal.engine._consoles.start_typing(node, COLLEAGUE, steal=False))
+        self._judge.acts.typing.add(node)
+
+    def gets_busy(self, node):
+        """The work ends by itself, before a reboot has waited too long."""
+        if self._site.runs(node):
+            self.fault(node, f"{self._chance.choice(BUSY)}={self._chance.choice((120, 400, 900))}")
+
+    def unlock_disk(self, node):
+        """Do what the node's owner does after each boot."""
+        site = self._site
+        host = site.machines[node].host
+        if not site.runs(node) or not is_vault_locked(host):
+            return
+        site.note(f"The owner unlocks the disk of {node}, and starts its services.")
+        host.unlocked_after = host.uptime()
+        for service in filter(host.units.find, VAULT_SERVICES):
+            site.outside(host.units.start, service)
+
     def is_shut_down(self, node):
         self._judge.hit.add(node)
         self._site.outside(self._site.machines[node].leave, "poweroff")
@@ -288,14 +337,17 @@ class Story:
     def ask_about(self, node):
         """Whoever works on the node has finished when the owner asks."""
         self._judge.acts.asked.pop(node, None)
+        if node in self._judge.acts.typing:
+            self._judge.acts.typing.remove(node)
+            self._site.outside(self._site.terminal.engine._consoles.stop_typing, node, COLLEAGUE.number)
         if closing := self._colleagues_work.pop(node, ""):
             with self._site.as_colleague():
                 self._site.type(closing)
 
     def end_one_intention(self):
         """End a colleague's work, or the owner's own drain, shutdown or rescue. Return whether there was one."""
-        if self._colleagues_work:
-            self.ask_about(next(iter(self._colleagues_work)))
+        if at_work := [*self._colleagues_work, *sorted(self._judge.acts.typing)]:
+            self.ask_about(at_work[0])
             return True
         if not self.closing:
             return False
@@ -315,6 +367,9 @@ class Story:
             self.gets_a_bad_update, self.loses_a_part, self.loses_a_part, self.loses_a_part, self.has_any_fault,
             self.has_any_fault, self.switch_fails, self.switch_fails, self.bmc_network_fails, self.own_link_fails,
             self.keeps_losing_power, self.checks_its_file_system, self.two_nodes_fail, self.loses_its_sshd,
+            self.overheats, self.is_opened, self.locks_up, self.locks_up, self.fails_its_upgrade,
+            self.fails_its_upgrade, self.loses_a_disk_and_then_goes_down,
+            *(self.loses_its_database, self.starts_slowly, self.boots_with_a_locked_disk) * 3 * shape.has_voters,
             *(self.loses_a_service, self.loses_a_disk_and_its_service, self.two_nodes_fail) * 2 * shape.has_voters,
             *(self.stops_working_for_its_cluster,) * 4 * bool(shape.cluster),
         )  # fmt: skip
@@ -346,6 +401,65 @@ class Story:
 
     def is_unplugged(self, node):
         self._for_a_while(node, "machine-down")
+
+    def overheats(self, node):
+        if self._site.machines[node].powered:
+            self.fault(node, "thermal-trip")
+            self._maybe(self.is_unplugged, node, after=60)
+
+    def is_opened(self, node):
+        """A technician pulls its plugs, opens it, and may plug it in again to see its lights."""
+        self.fault(node, "stays-off")
+        self.fault(node, "lid-open")
+        self.is_unplugged(node)
+
+    def _maybe(self, happen, node, *, after):
+        """A second fault while the first lasts."""
+        if self._chance.random() < 0.5:
+            self.wait(after)
+            self.mishap(happen, node)
+
+    def locks_up(self, node):
+        self.fault(node, "soft-lockup")
+
+    def fails_its_upgrade(self, node):
+        site = self._site
+        if site.terminal.engine is None or site.operations() or node in self._judge.acts.asked:
+            return
+        site.system(node).files.put(OBSTACLE, b"")
+        options = self._chance.choice(("", " --no-drain"))
+        self.order(f"reboot {node} --any-time --run {shlex.quote(UPGRADE)}{options}")
+        site.until(lambda: not site.operations(), 120)
+        self._maybe(self._chance.choice((self.loses_power, self.locks_up)), node, after=60)
+
+    def loses_its_database(self, _):
+        nodes = self._chance.sample(self._nodes, self._chance.randint(1, len(self._nodes)))
+        self._on_all(nodes, "dependency-down", seconds=self._chance.choice(OUTAGES[:-1]))
+
+    def starts_slowly(self, node):
+        self._for_a_while(node, f"slow-start={self._chance.choice((180, 600))}", seconds=1300)
+        self.mishap(self._chance.choice((self.locks_up, self.loses_power, self.resets)), node)
+
+    def has_a_disk_unlocked_by_hand(self, node):
+        self.fault(node, "unlocked-by-hand")
+        if self._site.runs(node):
+            host = self._site.machines[node].host
+            host.unlocked_after = host.uptime()
+
+    def boots_with_a_locked_disk(self, node):
+        site = self._site
+        self.has_a_disk_unlocked_by_hand(node)
+        if site.terminal.engine is not None and not site.operations() and self._chance.random() < 0.5:
+            self.order(f"reboot {node} --any-time")
+        else:
+            self.mishap(self._chance.choice((self.locks_up, self.loses_power, self.resets)), node)
+
+    def loses_a_disk_and_then_goes_down(self, node):
+        self.fault(node, "data-disk-gone")
+        if self._site.terminal.engine is not None:
+            self._site.json(f"health {node} --systems")
+        self.wait(150)
+        self.mishap(self._chance.choice((self.locks_up, self.loses_power)), node)
 
     def _on_all(self, nodes, *faults, seconds):
         self._judge.hit.update(nodes)
@@ -440,8 +554,7 @@ class Story:
 
     def has_any_fault(self, node):
         faults = self._site.machines[node].faults
-        traits = {trait.partition("=")[0] for trait in TRAITS}
-        others = CATALOGUE.keys() - CHANGES_THE_MACHINE - traits - WRONG_MOUNTS - NOT_DRAWN - set(faults.names())
+        others = CATALOGUE.keys() - CHANGES_THE_MACHINE - HARMLESS - WRONG_MOUNTS - NOT_AT_RANDOM - set(faults.names())
         with contextlib.suppress(FaultError):  # some are only for UEFI
             self._for_a_while(node, self._chance.choice(sorted(others)))
         if self._chance.random() < 0.3:

@@ -5,16 +5,23 @@ from __future__ import annotations
 from enum import Enum
 
 from plasmatui.model.bmc import Device
+from plasmatui.sim.host.mounts import VAULT_SERVICES, is_vault_locked
 from plasmatui.sim.machine.machine import Phase
 
-TRAITS = ("network-first", "slow-post=200", "hostile-console")
-"""Faults of the simulator that healthy machines have."""
+TRAITS = ("network-first", "slow-post=200", "hostile-console", "harmless-locks")
+HARMLESS = {*(trait.partition("=")[0] for trait in TRAITS), "quiet-when-idle", "stays-off", "unlocked-by-hand"}
+"""Faults of the simulator that healthy machines have. Each of the first is drawn for one machine in five."""
+
+OBSTACLE, HALF_DONE = "/root/obstacle", "/root/half-done"
+UPGRADE = f"touch {HALF_DONE} && sleep 5 && test ! -e {OBSTACLE} && rm {HALF_DONE}"
+"""A command for `reboot --run`. It fails half-way until a person has removed the obstacle."""
 
 
 class Harm(Enum):
     OUTAGE = "does not run its system"
     CUT_OFF = "cannot be reached"
     SERVICE = "has a service that does not run"
+    CHECK = "has a service that fails its health check"
     WORKLOAD = "does no work for its cluster"
     MIRROR = "has lost a disk of its mirror"
     POWER_SUPPLY = "has lost a power supply"
@@ -47,22 +54,44 @@ def harms_of(site, node):
         harms.add(Harm.OUTAGE)
     elif not all(map(machine.system.units.is_active, site.shape.services_of(node))):
         harms.add(Harm.SERVICE)
+    elif _fails_check(site, node):
+        harms.add(Harm.CHECK)
     if site.cluster is not None and node in site.cluster.sick:
         harms.add(Harm.WORKLOAD)
     return harms
 
 
+def _fails_check(site, node):
+    member = site.rack.cluster.nodes[node]
+    services = [service for service in site.shape.services_of(node) if service not in site.rack.cluster.groups]
+    return any("dependency-down" in member.faults or member.is_starting(service) for service in services)
+
+
 def faults_of(site, node):
     """Return the names of the machine's faults, without its traits."""
-    return set(site.machines[node].faults.names()) - {trait.partition("=")[0] for trait in TRAITS}
+    return set(site.machines[node].faults.names()) - HARMLESS
 
 
 def works(site, node):
-    """Whether its system and its services do their work. It may be out of our reach, or need a part."""
-    is_broken = not harms_of(site, node).isdisjoint((Harm.OUTAGE, Harm.SERVICE))
+    """Whether its system and its services run. It may be out of our reach, fail a health check, or need a part."""
+    return harms_of(site, node).isdisjoint((Harm.OUTAGE, Harm.SERVICE))
+
+
+def serves(site, node):
+    """Whether it works, and its services pass their checks."""
     has_services = bool(site.shape.services_of(node))
-    is_ill = has_services and any(fault.startswith(("service-", "raft-")) for fault in faults_of(site, node))
-    return not is_broken and not is_ill
+    is_ill = has_services and not faults_of(site, node).isdisjoint(("service-silent", "raft-lagging"))
+    return works(site, node) and not is_ill and Harm.CHECK not in harms_of(site, node)
+
+
+def is_half_upgraded(site, node):
+    system = site.system(node)
+    return system is not None and all(map(system.files.find, (OBSTACLE, HALF_DONE)))
+
+
+def needs_unlocking(site, node, service):
+    host = site.machines[node].host
+    return host is not None and service in VAULT_SERVICES and is_vault_locked(host)
 
 
 def why_busy(site, node):
