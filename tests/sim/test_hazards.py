@@ -1,0 +1,388 @@
+"""Each reason of `model/hazards.py` against each path on which a machine is changed. The machines are the judge.
+
+A path is a proposed step, a person's plan, or an act that an operation decides by itself. The reason `None` is the
+control of each table: without a reason, the act happens.
+"""
+
+import shlex
+
+import pytest
+
+from plasmatui.model.hazards import HazardKind
+from plasmatui.operations.runner.hazard_check import BUSY_TIMEOUT
+from tests.support.days.scene import scene_of
+from tests.support.days.site import Shape
+from tests.support.days.truth import OBSTACLE, UPGRADE, is_half_upgraded
+from tests.support.operator import step_of
+from tests.support.updates import release
+
+CONSOLE, TAKEN_OUT, STAGED, TESTED = (
+    HazardKind.CONSOLE_IN_USE,
+    HazardKind.TAKEN_OUT,
+    HazardKind.STAGED_SYSTEM,
+    HazardKind.TESTED_SYSTEM,
+)
+LOST, UNMOUNTED, COMMAND = HazardKind.LOST_STORAGE, HazardKind.UNMOUNTED_STORAGE, HazardKind.UNFINISHED_COMMAND
+OUTAGE, BUSY = HazardKind.SHARED_OUTAGE, HazardKind.BUSY
+
+PLAIN, SERVICES = Shape(), Shape(has_voters=True, workers=1)
+many = pytest.mark.many
+
+
+# The reasons
+
+
+def switch_off(scene):
+    assert scene.type("power off NODE -y").code == 0
+
+
+def lose_disk(scene):
+    scene.fault("data-disk-gone")
+    scene.read()
+
+
+def lock_disk(scene):
+    scene.fault("unlocked-by-hand")
+    scene.read()
+
+
+def fail_command(scene, options="--no-drain", command=UPGRADE):
+    scene.site.system(scene.node).files.put(OBSTACLE, b"")
+    assert scene.type(f"reboot NODE -y {options} --run {shlex.quote(command)}").code == 1
+    assert is_half_upgraded(scene.site, scene.node)
+
+
+def cut_off_with_a_neighbour(scene):
+    for node in scene.site.shape.nodes[-2:]:
+        scene.story.fault(node, "network-down")
+    scene.story.wait(420)
+
+
+REASONS = {
+    None: (lambda scene: None, ""),
+    CONSOLE: (lambda scene: scene.story.types_on_its_console(scene.node), "on the console"),
+    TAKEN_OUT: (switch_off, "A person has switched"),
+    STAGED: (lambda scene: scene.story.gets_a_staged_update(scene.node), "has staged a system"),
+    TESTED: (lambda scene: scene.story.tries_a_system(scene.node), "may be testing"),
+    LOST: (lose_disk, "file system"),
+    UNMOUNTED: (lock_disk, "is not mounted"),
+    COMMAND: (fail_command, "command"),
+    OUTAGE: (cut_off_with_a_neighbour, "fell silent together"),
+    BUSY: (lambda scene: scene.fault("inhibitor"), "fwupd"),
+}
+"""How each comes about, and the words by which a person recognises it."""
+
+
+def bring_about(scene, reason):
+    happen, words = REASONS[reason]
+    happen(scene)
+    return words
+
+
+def test_each_reason_has_its_rows():
+    assert set(REASONS) - {None} == set(HazardKind)
+
+
+# A proposed step
+
+
+def lose_mains(scene, reason):
+    words = bring_about(scene, reason)
+    scene.fault("stays-off")
+    scene.fault("machine-down")
+    scene.story.wait(60)
+    scene.clear("machine-down")
+    return words, lambda: scene.machine.powered
+
+
+def lock_up(scene, reason):
+    words, boots = bring_about(scene, reason), scene.boots
+    scene.fault("soft-lockup")
+    scene.story.wait(200)
+    return words, lambda: scene.boots > boots
+
+
+def fail_service(scene, reason):
+    words = bring_about(scene, reason)
+    scene.site.outside(scene.units.fail, "prismnet")
+    return words, lambda: scene.units.is_active("prismnet")
+
+
+def fail_reboot_of_a_neighbour(scene, reason):
+    """Its retry would also take the node, which the reboot has not reached."""
+    neighbour = scene.site.shape.nodes[-2]
+    number = scene.start(f"reboot {neighbour},NODE")
+    scene.story.fault(neighbour, "ssh-refused")
+    scene.site.until(lambda: not scene.site.operations(), 1500)
+    scene.site.quick.do(scene.site.rack.clear_faults(neighbour, "ssh-refused"))
+    assert (scene.boots, scene.row(number).state.value) == (0, "cancelled"), scene.told
+    return bring_about(scene, reason), lambda: scene.boots > 0
+
+
+PROPOSALS = {
+    lose_mains: (PLAIN, {TAKEN_OUT, LOST, COMMAND}, {None, CONSOLE, STAGED, TESTED, UNMOUNTED, BUSY}),
+    lock_up: (PLAIN, {CONSOLE, LOST, UNMOUNTED, COMMAND}, {None, STAGED, TESTED, BUSY}),
+    fail_service: (SERVICES, {CONSOLE, LOST, UNMOUNTED, COMMAND}, {None, STAGED, TESTED, BUSY}),
+    fail_reboot_of_a_neighbour: (PLAIN, {CONSOLE, TAKEN_OUT, STAGED, TESTED, LOST, OUTAGE, BUSY}, {None}),
+}
+"""For each fault with a command: its site, the reasons that forbid the command, and those that do not concern it. A
+reason is missing where it cannot arise, as a lock-up cannot on a machine that is off."""
+
+QUICK = {
+    *((lose_mains, reason) for reason in (None, LOST, COMMAND)),
+    (lock_up, UNMOUNTED),
+    *((fail_reboot_of_a_neighbour, reason) for reason in (TAKEN_OUT, STAGED, TESTED)),
+}
+
+
+def proposals():
+    for path, (shape, forbidding, harmless) in PROPOSALS.items():
+        for reason in sorted(forbidding | harmless, key=str):
+            marks = () if (path, reason) in QUICK else many
+            yield pytest.param(path, shape, reason, reason in forbidding, marks=marks, id=f"{path.__name__}-{reason}")
+
+
+@pytest.mark.parametrize(("path", "shape", "reason", "forbids"), proposals())
+def test_proposed_step(path, shape, reason, forbids):
+    with scene_of(shape) as scene:
+        words, has_acted = path(scene, reason)
+        scene.follow_proposals(has_acted, 180 if forbids else 600)
+        assert has_acted() is not forbids, scene.told
+        steps = scene.day.owner.steps()
+        if (path, reason) == (lose_mains, TAKEN_OUT):  # it should be off
+            assert steps == []
+        elif forbids and reason is not BUSY:  # only the operation asks a node whether it is busy, and then waits
+            assert {step["kind"] for step in steps} == {"by-hand"}, steps
+            assert any(words in step["text"] for step in steps), steps
+
+
+# A person's plan
+
+
+@pytest.mark.parametrize(
+    ("reason", "shape", "line"),
+    [
+        pytest.param(CONSOLE, PLAIN, "reboot NODE"),
+        pytest.param(STAGED, PLAIN, "reboot NODE", marks=many),
+        pytest.param(TESTED, PLAIN, "reboot NODE", marks=many),
+        pytest.param(LOST, PLAIN, "power cycle NODE", marks=many),
+        pytest.param(UNMOUNTED, SERVICES, "undrain NODE", marks=many),
+        pytest.param(COMMAND, PLAIN, "reboot NODE", marks=many),
+        pytest.param(OUTAGE, PLAIN, "power cycle NODE"),
+    ],
+)
+def test_plan_names_the_reason_and_the_person_decides(reason, shape, line):
+    def plan():
+        ran = scene.type(f"{line} --plan")
+        return " ".join((ran.out + ran.err).split())
+
+    with scene_of(shape) as scene:
+        if line.startswith("undrain"):
+            assert scene.type("drain NODE -y").code == 0
+        assert REASONS[reason][1] not in plan()
+        assert bring_about(scene, reason) in plan()
+        scene.start(line)
+
+        def has_acted():
+            return scene.units.is_active("prismnet") if line.startswith("undrain") else scene.boots > 0
+
+        scene.site.until(has_acted, 120)
+        assert has_acted(), scene.told
+
+
+@many
+def test_persons_power_on_ends_their_own_power_off_without_a_warning():
+    with scene_of(PLAIN) as scene:
+        words = bring_about(scene, TAKEN_OUT)
+        ran = scene.type("power on NODE -y")
+        assert (ran.code, scene.machine.powered, words in ran.out + ran.err) == (0, True, False)
+
+
+# What an operation decides by itself
+
+
+def during_recover(scene, happen):
+    """Let something happen between the plan and the first act. Return what the operation then says."""
+    number = scene.start("recover NODE")
+    assert scene.type(f"ops hold {number}").code == 0
+    happen()
+    scene.type(f"ops release {number}")
+    row = scene.until_it_ends_or_asks(number, 150)
+    return " ".join((scene.type(f"ops show {number}").out, row.question, row.message))
+
+
+@many
+@pytest.mark.parametrize("reason", [None, CONSOLE, TESTED, LOST, BUSY])
+def test_recover_reboots_no_node_against_a_reason_that_its_plan_has_not_named(reason):
+    def choose_another_default():
+        scene.type("ssh NODE,NODE -y -- nixos-rebuild boot --rollback")
+        scene.read()
+
+    with scene_of(SERVICES) as scene:
+        scene.fault("dependency-down")
+        said = during_recover(scene, choose_another_default if reason is TESTED else lambda: bring_about(scene, reason))
+        assert (scene.boots, REASONS[reason][1] in said) == (reason is None, True), scene.told
+
+
+@many
+@pytest.mark.parametrize("reason", [None, CONSOLE, LOST, UNMOUNTED])
+def test_recover_starts_no_service_against_a_reason_that_its_plan_has_not_named(reason):
+    with scene_of(SERVICES) as scene:
+        scene.site.outside(scene.units.fail, "prismnet")
+        said = during_recover(scene, lambda: bring_about(scene, reason))
+        assert (scene.units.is_active("prismnet"), REASONS[reason][1] in said) == (reason is None, True), scene.told
+
+
+@pytest.mark.parametrize("reason", [pytest.param(None, marks=many), CONSOLE])
+def test_rollback_resets_a_dead_node_unless_a_person_types(reason):
+    with scene_of(PLAIN) as scene:
+        scene.fault("update-panics")
+        number = scene.start("update NODE --reboot always")
+        scene.site.until(lambda: scene.boots, 600, pause=1)
+        words = bring_about(scene, reason)
+        row = scene.until_it_ends_or_asks(number)
+        assert (scene.boots, words in row.question) == (2 if reason is None else 1, True), scene.told
+        if reason is not None:
+            scene.story.ask_about(scene.node)
+            scene.story.wait(200)
+            assert scene.boots == 1, "a program of that person may still run"
+            scene.type(f"ops release {number} NODE continue")
+            scene.until_it_ends_or_asks(number)
+        assert scene.site.runs(scene.node), scene.told
+
+
+@many
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_rollback_restarts_a_silent_node_unless_its_neighbour_fell_silent_too(is_shared):
+    with scene_of(PLAIN) as scene:
+        number = scene.start("update NODE")
+        scene.site.until(lambda: step_of(scene.row(number), "see-health"), 300, pause=0.5)
+        for node in scene.site.shape.nodes if is_shared else (scene.node,):
+            scene.story.fault(node, "network-down")
+        scene.site.until(lambda: scene.machine.counters.orders or scene.row(number).answers, 2400)
+        assert bool(scene.machine.counters.orders) is not is_shared, scene.told
+        assert ("fell silent together" in scene.row(number).question) is is_shared
+
+
+@many
+@pytest.mark.parametrize("reason", [None, CONSOLE, BUSY])
+def test_rollback_reboots_a_running_node_unless_it_is_in_use(reason):
+    with scene_of(PLAIN) as scene:
+        scene.fault("update-late-crash=60")
+        release(scene.site.quick, 1, kernel="6.12.99")
+        number = scene.site.json(f"update {scene.node} --soak 200 -y --detach")["operation"]
+        scene.site.until(lambda: scene.boots and scene.site.runs(scene.node), 600, pause=1)
+        bring_about(scene, reason)
+        scene.until_it_ends_or_asks(number, 500)
+        assert scene.boots == (2 if reason is None else 1), scene.told
+
+
+# A busy node
+
+
+@pytest.mark.parametrize(
+    ("line", "work"),
+    [
+        pytest.param("reboot NODE", "package-manager"),
+        pytest.param("reboot NODE", "inhibitor", marks=many),
+        pytest.param("reboot NODE", "weak-inhibitor", marks=many),
+        pytest.param("update NODE --reboot always", "inhibitor", marks=many),
+        pytest.param("rollback NODE --reboot", "package-manager", marks=many),
+    ],
+)
+def test_persons_command_waits_for_a_busy_node_and_then_succeeds(line, work):
+    with scene_of(PLAIN) as scene:
+        before = scene.site.system(scene.node).current
+        scene.fault(f"{work}=200")
+        assert "is busy" in scene.type(f"{line} --plan").out
+        number = scene.start(line)
+        scene.story.wait(150)
+        assert scene.boots == 0
+        assert scene.until_it_ends_or_asks(number).state.value == "done", scene.told
+        assert (scene.boots, scene.machine.interrupted) == (1, [])
+        assert (scene.site.system(scene.node).current == before) is line.startswith("reboot")
+
+
+@many
+def test_good_update_is_not_rolled_back_for_an_inhibitor_that_comes_just_before_its_reboot():
+    with scene_of(PLAIN) as scene:
+        system, before = scene.site.system(scene.node), scene.site.system(scene.node).current
+        number = scene.start("update NODE --reboot always")
+        scene.site.until(lambda: system.listed[system.chosen].build != before, 300, pause=0.01)
+        scene.fault("inhibitor=200")
+        assert scene.until_it_ends_or_asks(number).state.value == "done", scene.told
+        assert (scene.boots, scene.machine.interrupted, system.current != before) == (1, [], True)
+
+
+@many
+def test_script_gets_a_bounded_wait_an_error_and_an_override():
+    with scene_of(PLAIN) as scene:
+        scene.fault("inhibitor")
+        begin = scene.site.now
+        ran = scene.type("reboot NODE -y")
+        assert BUSY_TIMEOUT <= scene.site.now - begin < BUSY_TIMEOUT + 120
+        assert (ran.code != 0, scene.boots) == (True, 0)
+        assert "--override busy" in " ".join((ran.out + ran.err).split())
+        assert scene.type("reboot NODE -y --soak 1 --override busy").code == 0, scene.told
+        assert (scene.boots, scene.machine.interrupted) == (1, ["fwupd"])
+
+
+@many
+def test_cancel_ends_the_wait_and_leaves_the_node_in_service():
+    with scene_of(SERVICES) as scene:
+        scene.fault("package-manager")
+        number = scene.start("reboot NODE")
+        scene.story.wait(100)
+        assert scene.units.is_active("prismnet")
+        scene.type(f"ops cancel {number}")
+        assert scene.until_it_ends_or_asks(number, 30).state.value == "cancelled"
+        scene.clear("package-manager")
+        scene.story.wait(60)
+        assert (scene.boots, scene.units.is_active("prismnet")) == (0, True)
+
+
+@many
+@pytest.mark.parametrize(
+    ("line", "fault", "interrupted"),
+    [("power cycle NODE", "inhibitor", ["fwupd"]), ("reboot NODE", "harmless-locks", [])],
+)
+def test_power_is_immediate_and_harmless_locks_stop_nothing(line, fault, interrupted):
+    with scene_of(PLAIN) as scene:
+        scene.fault(fault)
+        scene.start(line)
+        scene.story.wait(30)
+        assert (scene.boots, scene.machine.interrupted) == (1, interrupted)
+
+
+# A failed command
+
+WARNS_OF_COMMAND = "its work may be half done"
+
+
+@many
+@pytest.mark.parametrize("options", ["", "--no-drain"])
+@pytest.mark.parametrize(
+    "meanwhile", ["power on @all -y", "recover NODE -y", "drain NODE -y", "reboot @all --if-needed -y", "new engine"]
+)
+def test_no_unrelated_operation_erases_a_failed_command(options, meanwhile):
+    with scene_of(PLAIN) as scene:
+        fail_command(scene, options, f"touch /run/reboot-required && {UPGRADE}")
+        if meanwhile == "new engine":
+            scene.site.quick.stop_engine()
+            scene.site.quick.engine()
+        else:
+            scene.type(meanwhile)
+        scene.follow_proposals(lambda: scene.boots, 100)
+        scene.type("reboot @all --if-needed -y")
+        assert (scene.boots, scene.day.judge.acts.proposed) == (0, set()), scene.told
+        assert WARNS_OF_COMMAND in scene.type("power cycle NODE --plan").out
+
+
+@many
+def test_retry_after_a_repair_ends_a_failed_command():
+    with scene_of(PLAIN) as scene:
+        fail_command(scene, "")
+        scene.site.system(scene.node).files.remove(OBSTACLE)
+        assert scene.type("ops retry 1 -y").code == 0, scene.told
+        assert (scene.boots, scene.day.owner.steps()) == (1, [])
+        assert WARNS_OF_COMMAND not in scene.type("power cycle NODE --plan").out
