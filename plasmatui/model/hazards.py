@@ -10,13 +10,13 @@ from enum import StrEnum, auto
 from typing import Final
 
 from plasmatui.model.busy import Blocker
-from plasmatui.model.evidence import OF_LOST_STORAGE, accepts_login
+from plasmatui.model.evidence import OF_LOST_STORAGE, accepts_login, is_cordoned
 from plasmatui.model.expected import Expected
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import GENERATION_DRIFT, STORAGE_NOT_MOUNTED
 from plasmatui.model.node import NodeState
-from plasmatui.model.repairs import AFTER_COMMAND, CONSOLE, FAILED_OPERATION, MISSING_STORAGE, TOGETHER
+from plasmatui.model.repairs import AFTER_COMMAND, CONSOLE, FAILED_OPERATION, FAILED_UNIT, MISSING_STORAGE, TOGETHER
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Power
 
@@ -26,6 +26,7 @@ class HazardKind(StrEnum):
 
     CONSOLE_IN_USE = auto()
     TAKEN_OUT = auto()
+    STOPPED_SERVICE = auto()
     STAGED_SYSTEM = auto()
     TESTED_SYSTEM = auto()
     LOST_STORAGE = auto()
@@ -50,6 +51,7 @@ _STARTS_SERVICES: Final = (*_ENDS_SYSTEM, Effect.POWERS_ON, Effect.STARTS_SERVIC
 _RULES: Final = {
     HazardKind.CONSOLE_IN_USE: _Rule((Effect.STOPS_MACHINE, Effect.STARTS_SERVICE), CONSOLE),
     HazardKind.TAKEN_OUT: _Rule(_STARTS_SERVICES, FAILED_OPERATION, is_lasting=True),
+    HazardKind.STOPPED_SERVICE: _Rule((*_ENDS_SYSTEM, Effect.POWERS_ON), FAILED_UNIT, is_lasting=True),
     HazardKind.STAGED_SYSTEM: _Rule(_ENDS_SYSTEM, FAILED_OPERATION, is_lasting=True),
     HazardKind.TESTED_SYSTEM: _Rule(_ENDS_SYSTEM, FAILED_OPERATION, is_lasting=True),
     HazardKind.LOST_STORAGE: _Rule(_STARTS_SERVICES, MISSING_STORAGE, is_lasting=True),
@@ -112,6 +114,9 @@ def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Ite
     if state.holds_system and (is_off or state.expected is Expected.RESCUE):
         act = f"switched {node} off" if is_off else f"booted {node} for a rescue"
         yield Hazard(HazardKind.TAKEN_OUT, f"A person has {act}.")
+    if state.units_down.stopped and not is_cordoned(state):  # a drain stops them itself
+        text = f"Somebody may have stopped {', '.join(state.units_down.stopped)} on {node}, and a boot ends that."
+        yield Hazard(HazardKind.STOPPED_SERVICE, text)
     if not accepts_login(state):  # whatever it ran has ended, and its next boot is the staged one in any case
         return
     if state.is_staged:

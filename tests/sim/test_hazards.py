@@ -23,7 +23,7 @@ CONSOLE, TAKEN_OUT, STAGED, TESTED = (
     HazardKind.TESTED_SYSTEM,
 )
 LOST, UNMOUNTED, COMMAND = HazardKind.LOST_STORAGE, HazardKind.UNMOUNTED_STORAGE, HazardKind.UNFINISHED_COMMAND
-OUTAGE, BUSY = HazardKind.SHARED_OUTAGE, HazardKind.BUSY
+STOPPED, OUTAGE, BUSY = HazardKind.STOPPED_SERVICE, HazardKind.SHARED_OUTAGE, HazardKind.BUSY
 
 PLAIN, SERVICES = Shape(), Shape(has_voters=True, workers=1)
 many = pytest.mark.many
@@ -62,6 +62,7 @@ REASONS = {
     None: (lambda scene: None, ""),
     CONSOLE: (lambda scene: scene.story.types_on_its_console(scene.node), "on the console"),
     TAKEN_OUT: (switch_off, "A person has switched"),
+    STOPPED: (lambda scene: scene.story.has_a_service_stopped(scene.node), "may have stopped prismnet"),
     STAGED: (lambda scene: scene.story.gets_a_staged_update(scene.node), "has staged a system"),
     TESTED: (lambda scene: scene.story.tries_a_system(scene.node), "may be testing"),
     LOST: (lose_disk, "file system"),
@@ -120,8 +121,8 @@ def fail_reboot_of_a_neighbour(scene, reason):
 
 
 PROPOSALS = {
-    lose_mains: (PLAIN, {TAKEN_OUT, LOST, COMMAND}, {None, CONSOLE, STAGED, TESTED, UNMOUNTED, BUSY}),
-    lock_up: (PLAIN, {CONSOLE, LOST, UNMOUNTED, COMMAND}, {None, STAGED, TESTED, BUSY}),
+    lose_mains: (PLAIN, {TAKEN_OUT, STOPPED, LOST, COMMAND}, {None, CONSOLE, STAGED, TESTED, UNMOUNTED, BUSY}),
+    lock_up: (PLAIN, {CONSOLE, STOPPED, LOST, UNMOUNTED, COMMAND}, {None, STAGED, TESTED, BUSY}),
     fail_service: (SERVICES, {CONSOLE, LOST, UNMOUNTED, COMMAND}, {None, STAGED, TESTED, BUSY}),
     fail_reboot_of_a_neighbour: (PLAIN, {CONSOLE, TAKEN_OUT, STAGED, TESTED, LOST, OUTAGE, BUSY}, {None}),
 }
@@ -129,7 +130,7 @@ PROPOSALS = {
 reason is missing where it cannot arise, as a lock-up cannot on a machine that is off."""
 
 QUICK = {
-    *((lose_mains, reason) for reason in (None, LOST, COMMAND)),
+    *((lose_mains, reason) for reason in (None, STOPPED, LOST, COMMAND)),
     (lock_up, UNMOUNTED),
     *((fail_reboot_of_a_neighbour, reason) for reason in (TAKEN_OUT, STAGED, TESTED)),
 }
@@ -139,7 +140,8 @@ def proposals():
     for path, (shape, forbidding, harmless) in PROPOSALS.items():
         for reason in sorted(forbidding | harmless, key=str):
             marks = () if (path, reason) in QUICK else many
-            yield pytest.param(path, shape, reason, reason in forbidding, marks=marks, id=f"{path.__name__}-{reason}")
+            site = SERVICES if reason is STOPPED else shape
+            yield pytest.param(path, site, reason, reason in forbidding, marks=marks, id=f"{path.__name__}-{reason}")
 
 
 @pytest.mark.parametrize(("path", "shape", "reason", "forbids"), proposals())
@@ -156,6 +158,20 @@ def test_proposed_step(path, shape, reason, forbids):
             assert any(words in step["text"] for step in steps), steps
 
 
+@many
+@pytest.mark.parametrize("lines", [("reboot NODE --soak 1",), ("drain NODE", "undrain NODE")])
+def test_services_that_our_own_operation_has_stopped_and_started_are_no_reason(lines):
+    with scene_of(SERVICES) as scene:
+        for line in lines:
+            assert scene.type(f"{line} -y").code == 0
+            if line.startswith("drain"):
+                scene.read()
+        scene.story.wait(10)
+        _, has_acted = lose_mains(scene, None)
+        scene.follow_proposals(has_acted, 300)
+        assert has_acted(), scene.day.owner.steps()
+
+
 # A person's plan
 
 
@@ -163,6 +179,7 @@ def test_proposed_step(path, shape, reason, forbids):
     ("reason", "shape", "line"),
     [
         pytest.param(CONSOLE, PLAIN, "reboot NODE"),
+        pytest.param(STOPPED, SERVICES, "power cycle NODE", marks=many),
         pytest.param(STAGED, PLAIN, "reboot NODE", marks=many),
         pytest.param(TESTED, PLAIN, "reboot NODE", marks=many),
         pytest.param(LOST, PLAIN, "power cycle NODE", marks=many),

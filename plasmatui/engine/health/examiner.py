@@ -127,7 +127,9 @@ class Examiner:
             of_units = Reading(UNITS, problem=found.units_problem)
         else:
             known = replace(known, has_systemd=True, steady_units=steady_runs(found.units, known.steady_units))
-            self._store.tell(node, "ssh", UnitsSeen(units_down(found.units, self._inventory(), node)))
+            down = units_down(found.units, self._inventory(), node)
+            # During a boot or a shutdown, nobody has stopped the units that do not run.
+            self._store.tell(node, "ssh", UnitsSeen(down if found.is_settled else replace(down, stopped=())))
             ignored = (*self._inventory().policy.ignore_units, *_OF_OPERATIONS)
             explained = self._explained_units(node, found.units, storage)
             of_units = history.judge(

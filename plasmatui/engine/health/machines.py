@@ -227,6 +227,8 @@ class Machines:
             return
         if row.state is OperationState.CANCELLED and disrupts_machine(row):
             self._cycling_until[row.node] = time.monotonic() + POWER_CYCLE
+        if state.units_down.stopped:  # the operation may have started them again
+            self.signs.read_soon(row.node)
         system = state.facts.system
         if system is not None and system.kind is not SystemKind.INSTALLER:
             for finding in filter(None, map(state.finding, (LOGIN_LOST, NODE_DOWN))):
