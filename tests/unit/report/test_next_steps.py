@@ -409,7 +409,7 @@ TRIED = Attempt("recover", 200.0, False, Cause.BOOT, operation=7)
         (node("n1", "node-down", attempts=(replace(TRIED, end=NOW, succeeded=True),)), None, "wait"),
         (node("n1", attempts=(replace(TRIED, end=NOW),)), failure("recover"), "wait"),
         (node("n1", attempts=(TRIED,)), failure("recover"), "by hand, ops retry 7"),
-        (node("n1", attempts=(replace(TRIED, over=300.0),)), failure("recover"), "ops retry 7"),
+        (node("n1", attempts=(replace(TRIED, over=300.0),)), failure("recover"), "by hand, ops retry 7"),
         (node("n1", "service-silent", stage=replace(BOOTED, since=NOW)), None, "wait"),
         (node("n1", "storage-missing", stage=replace(BOOTED, since=NOW)), None, "by hand"),
         (node("n1", "node-down", bmc=DEAD_BMC, stage=replace(BOOTED, since=NOW)), None, "by hand"),
