@@ -171,7 +171,7 @@ async def test_node_that_a_person_switches_off_during_the_wait_stays_off(work, m
         ("read-boot reboot", SILENT, [], "first"),
         ("read-boot", SILENT, ["reset"], ""),
         ("reboot", SILENT, [], ""),
-        ("reboot", WELL, [], "first"),
+        ("reboot", WELL, [], ""),
         ("read-boot reboot", IN_INSTALLER, [], "first"),
         (last_good.FIRST_STEP, BROKEN_DEFAULT, ["last-good"], None),
     ],

@@ -81,9 +81,10 @@ def test_repair_of_power_or_boot_ends_when_the_system_runs(mishap, restarts_engi
             scene.site.terminal.kill_engine()
             scene.story.wait(5)
             scene.site.quick.engine()
-        row = scene.until_it_ends_or_asks(number)
+        row = scene.until_it_ends_or_asks(number, 300)
+        assert row.state.ended, scene.type(f"ops show {number}").out
         scene.follow_proposals(lambda: scene.boots > 1, 120)
-        assert (row.state.ended, scene.boots, len(seen)) == (True, 1, 1), scene.told
+        assert (scene.boots, len(seen)) == (1, 1), scene.told
         assert "is not restarted further" in row.message
 
 

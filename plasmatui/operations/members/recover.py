@@ -449,7 +449,8 @@ async def _reboot(work: NodeWork, now: Condition) -> Condition:
     if now.evidence.installer is Installer.SEEN and not resumed:
         await work.act("reboot", lambda: _leave_installer(work))
         return await _see_result(work, Repair.REBOOT, "")
-    if not now.accepts_login and not (resumed and work.history.was_done("read-boot")):
+    is_by_bmc = not work.history.was_done("read-boot") if resumed else not now.accepts_login
+    if is_by_bmc:
         if not resumed:
             signs = await _wait_out_silence(work)
             if signs.life in (Life.ANSWERS, Life.RUNS):  # it was only booting
