@@ -119,7 +119,7 @@ def test_frozen_node_without_a_bmc_gets_the_recipe_of_its_kind(shape, recipe):
     ("shape", "events", "outlook"),
     [
         (RENTED, [lambda day: start_rescue(day.site.quick, NODE)], "the host key of the rescue system"),
-        (PLAIN, [asks_for_passphrase, "resets", 90], "entering its disk's passphrase"),
+        (PLAIN, [asks_for_passphrase, "resets", 90], "enter it on its console"),
         (PLAIN, ["no_longer_boots", 150, recover_is_cancelled_before_its_end], "that it runs its default"),
         (VOTERS, [leaves_its_group, 30], "has removed it"),
         (VOTERS, [others_lose_power, 30], "Bring the other voters back"),
