@@ -19,7 +19,7 @@ PLAIN, VOTERS, NO_BMC = Shape(), Shape(has_voters=True), Shape(without_bmc=(NODE
 RENTED, KUBERNETES = Shape(without_bmc=(NODE,), is_rented=True), Shape(workers=1, cluster="kubernetes")
 
 
-def happen(day, events):
+def happen(day, events, node=NODE):
     """An event is a method of the story, a fault of the simulator, a command, seconds, or a function of the day."""
     day.judge.hit.update(day.site.machines)
     for event in events:
@@ -30,9 +30,9 @@ def happen(day, events):
         elif " " in event:
             day.site.type(event)
         elif hasattr(day.story, event):
-            day.story.mishap(getattr(day.story, event), NODE)
+            day.story.mishap(getattr(day.story, event), node)
         else:
-            day.story.fault(NODE, event)
+            day.story.fault(node, event)
 
 
 def asks_for_passphrase(day):

@@ -50,6 +50,7 @@ def fail_command(scene, options="--no-drain", command=UPGRADE):
     scene.site.system(scene.node).files.put(OBSTACLE, b"")
     assert scene.type(f"reboot NODE -y {options} --run {shlex.quote(command)}").code == 1
     assert is_half_upgraded(scene.site, scene.node)
+    scene.read()  # a node that is seen to be well writes no firmware, so only the failure itself remains
 
 
 def cut_off_with_a_neighbour(scene):

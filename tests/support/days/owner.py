@@ -36,21 +36,21 @@ class Owner:
             return
         for step in self.steps():
             if step["kind"] == "run" and step["command"] not in self._refused:
-                self._run(step)
+                self.propose(step)
 
     def take_step(self):
         """Follow the first step that is new. Return its kind, or None if there is none."""
         steps = self.steps()
         for step in steps:
             if step["kind"] == "run" and step["command"] not in self._refused:
-                self._run(step)
+                self.propose(step)
                 return "run"
             if step["kind"] == "by-hand" and self._followed[_gist(step)] < 2:
                 self._by_hand(step)
                 return "by-hand"
         return "wait" if any(step["kind"] == "wait" for step in steps) else None
 
-    def _run(self, step):
+    def propose(self, step):
         site, judge = self._site, self._judge
         site.note(f"Next: {step['text']}")
         line = step["command"].removeprefix("plasmatui ")
