@@ -102,7 +102,8 @@ def hazards_of(
     if state.signs.outage or have_others_fallen_silent:
         text = f"Other nodes fell silent together with {state.name}, so it may be running."
         found.append(Hazard(HazardKind.SHARED_OUTAGE, text))
-    found += (Hazard(HazardKind.BUSY, f"{state.name} is busy. {each.sentence()}") for each in blockers)
+    if work := " ".join(each.sentence() for each in blockers):
+        found.append(Hazard(HazardKind.BUSY, f"{state.name} is busy. {work}"))
     return tuple(each for each in found if any(effect in effects for effect in _RULES[each.kind].effects))
 
 

@@ -160,6 +160,7 @@ class NodePlan(msgspec.Struct, frozen=True):
         service: only in the plan for a retry, where a node that is skipped keeps its `steps`.
         asks: what a person will certainly be asked after the node was disturbed, and how to avoid that; else empty.
         shared: those of the `details` that name their nodes, as values.
+        hazards: those of the `notes` that speak against its steps.
     """
 
     node: str
@@ -177,6 +178,7 @@ class NodePlan(msgspec.Struct, frozen=True):
     service: ServiceHistory = ServiceHistory()
     asks: str = ""
     shared: tuple[SharedDetail, ...] = ()
+    hazards: tuple[str, ...] = ()
 
     def with_shared(self, details: Sequence[SharedDetail]) -> "NodePlan":
         return msgspec.structs.replace(

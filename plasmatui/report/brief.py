@@ -7,7 +7,16 @@ from typing import Final
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import LossKind
-from plasmatui.model.operation import BootDeviceOrder, BootOrder, NodePlan, Order, Plan, RebootOrder, RollbackOrder
+from plasmatui.model.operation import (
+    BootDeviceOrder,
+    BootOrder,
+    NodePlan,
+    Order,
+    Plan,
+    RebootOrder,
+    RecoverOrder,
+    RollbackOrder,
+)
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.progress import estimate_of_plan
 from plasmatui.model.system import flake_of
@@ -116,6 +125,8 @@ def _what(plan: Plan, taking: list[NodePlan], names: str) -> str:
         return f"Set the boot device to {order.boot.device} on {names}"
     if _is_only_if_needed(order):
         return f"Reboot {names} if needed"
+    if isinstance(order, RecoverOrder) and not order.reboots:
+        return f"Start the units that do not run on {names}"
     if isinstance(order, OwnOrder):
         return f"Run {order.name} on {names}"
     words = order_words(order)

@@ -13,7 +13,7 @@ from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import Change, Consequences, Loss, LossKind, Reboot, WayBack, Work
 from plasmatui.model.messages import group_messages
-from plasmatui.model.operation import NodePlan, Plan
+from plasmatui.model.operation import NodePlan, Plan, RecoverOrder
 from plasmatui.model.phases import BEFORE_THE_TURN
 from plasmatui.model.progress import Estimate, estimate, expected, rounded_time
 from plasmatui.model.system import Disk, flake_of
@@ -483,5 +483,7 @@ def turns(plan: Plan, taking: list[NodePlan]) -> str:
     unlimited = len(taking) <= pace.parallel and not (pace.stagger or pace.per_rack or pace.bandwidth)
     text = "all at once" if unlimited and not plan.order.turns(pace.parallel) else pace_text(pace, plan.order)
     text = text[0].lower() + text[1:]
+    if isinstance(plan.order, RecoverOrder) and sum(node.consequences.reboots is not Reboot.NO for node in taking) > 1:
+        text += "; those that run are rebooted one at a time"
     own_turns = plan.order.turns(pace.parallel)  # these already say how the voters go
     return f"voters one at a time, others {text}" if plan.verdict.voters_take_turns and not own_turns else text

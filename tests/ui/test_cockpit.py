@@ -220,7 +220,7 @@ async def test_the_key_line_offers_what_fits_the_node(cockpit) -> None:
             holds_system=True,
             findings=(replace(MISSING, id="service-unhealthy"),),
         )
-        await ui.settle(lambda: footer(ui).startswith(" F recover  s shell  R roll back"))
+        await ui.settle(lambda: footer(ui).startswith(" F check, then recover  s shell  R roll back"))
         await ui.press("F")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
         assert ui.world.of(wire.PlanOrder)[0].order == RecoverOrder()

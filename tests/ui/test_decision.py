@@ -95,6 +95,20 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
         assert (ui.dialog, ui.toasts()[-1]) == (ui.main, "No rollback of node06: the power is off")
 
 
+async def test_first_page_of_recover_names_what_speaks_against_it(rack_cockpit) -> None:
+    async with rack_cockpit(nodes=5, on=5) as ui:
+        await ui.settle(lambda: ui.context.store.state("node05").facts.workloads and ui.context.store.groups)
+        for node in ("node04", "node05"):
+            await ui.world.rack.set_fault(node, "service-silent")
+        await ui.world.rack.set_fault("node05", "inhibitor")
+        text = " ".join(await dialog_of(ui, "recover node[04-05]"))
+        assert ("rebooted one at a time" in text, "is busy" in text) == (True, True), text
+        await ui.press("escape")
+        rows = await dialog_of(ui, "recover node05 --no-reboot")
+        assert (rows[0].startswith("Start the units"), "Recover: node05" in ui.text()) == (True, True)
+        assert "is busy" not in " ".join(rows)
+
+
 LINUX = (Change("Linux", "6.12.41", "6.12.58"), Change("initrd"))
 
 

@@ -33,8 +33,12 @@ class RecoverOrder(BaseOrder, frozen=True, tag="recover"):
     """
 
     reboots: Annotated[
-        bool, Option("--no-reboot", "Only start the units that do not run. This needs no quorum.", title="may reboot")
-    ] = True
+        bool,
+        Option(
+            "--no-reboot", "Only start the units that do not run. This needs no quorum.",
+            title="may reboot", keys="r", choices={True: "yes", False: "no"},
+        ),
+    ] = True  # fmt: skip
 
     def brief(self) -> str:
         return "recover" if self.reboots else "recover --no-reboot"

@@ -73,7 +73,7 @@ async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
     notes = [each.text for each in named]
     if blockers:
         notes[-1] += f" It is restarted only when that has ended, or with `--override {HazardKind.BUSY}`."
-    return replace(plan, notes=(*plan.notes, *notes))
+    return replace(plan, notes=(*plan.notes, *notes), hazards=tuple(notes))
 
 
 class HazardCheck:

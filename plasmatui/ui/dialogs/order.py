@@ -413,7 +413,7 @@ class OrderDialog(Confirm[Outcome]):
         if len(self.targets) == 1:
             return self.targets[0]
         order = self.order()
-        verb = order.brief().rpartition(" ")[2] if order is not None else ""
+        verb = order.brief().partition(" --")[0].rpartition(" ")[2] if order is not None else ""
         return f"{verb} {len(self.targets)}"
 
     def _targets(self) -> list[TextLine]:

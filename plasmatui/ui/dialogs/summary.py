@@ -27,7 +27,10 @@ def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLin
         if plan.order.reboots:
             method = "It tries the gentlest repair first, may reboot and start an older generation, and erases nothing."
         lines[1:1] = [*_why_recover(context, plan), text_line((method, ""), hang=2)]
-    notes = {without_node(note, node.node) for node in taking for note in node.notes}
+    if has_many_notes:
+        hazards = [(node.node, text) for node in taking for text in node.hazards]
+        lines += (text_line(*row, hang=2) for row in decision.by_kind(hazards, "role-warning", len(taking)))
+    notes = {without_node(note, node.node) for node in taking for note in node.notes if note not in node.hazards}
     if has_many_notes and notes:
         count = "1 note" if len(notes) == 1 else f"{len(notes)} notes"
         lines.append(text_line((details_key, "bold role-busy"), (f" shows {count}.", "role-warning")))

@@ -95,7 +95,7 @@ def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
         return [[("  wait", "role-muted")]]
     if problem.source is Source.HELD:
         return [[(f"  {context.keymap.first('global.answer')}", _KEY), (" answer", "")]]
-    short = "fix" if isinstance(step, ByHand) else step.name.removeprefix("ops ")
+    short = "check" if isinstance(step, ByHand) else step.name.removeprefix("ops ")
     return [[(f"  {keys}", _KEY), (f" {label}", "")] for label in (label_of(step, problem.nodes), short)]
 
 
