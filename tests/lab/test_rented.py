@@ -131,7 +131,7 @@ def test_new_system_boots_before_an_old_one_and_after_pxe_although_the_installer
 
         options = ("--names", "web1", "--no-services", "--no-nix", "-y")
         assert lab.plasmatui("setup", "--machines", f"root@{IPV4}", *options) == 0
-        text = re.sub(r"disks: .*", "disks: [/dev/disk/by-id/virtio-LAB1]", lab.inventory.read_text())
+        text = lab.inventory.read_text().replace("  web1:\n", "  web1:\n    disks: [/dev/disk/by-id/virtio-LAB1]\n")
         lab.inventory.write_text(text)
         assert lab.plasmatui("setup", "flake", "-y") == 0
         lab.point_flake_at_checkouts()

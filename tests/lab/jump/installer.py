@@ -3,8 +3,8 @@
 The release is nixpkgs' plain netboot-minimal.nix (nixos-images, build-images.sh), and the stand-in does only what that
 does. `tests/lab/test_whole_nixpkgs.py` asserts each point on the evaluated system. It has systemd in its initrd, names
 no console, takes root's key only from a credential, lets NetworkManager ask for an address on every card, has a strict
-reverse-path check in its firewall, and prints no host key. Its programs are Debian's. Runs inside the lab, in its
-directory.
+reverse-path check in its firewall, and prints no host key. Its programs are those of `programs.toml`, taken from
+Debian. Runs inside the lab, in its directory.
 """
 
 from __future__ import annotations

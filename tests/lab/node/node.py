@@ -20,6 +20,8 @@ _SSH = """
     -o ConnectTimeout=60 -o ServerAliveInterval=20
 """
 SSH = (*_SSH.split(), f"root@{ADDRESS}")
+_ALL_PROGRAMS = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin\n"
+"""A login finds only the programs of NixOS. The tests themselves may use all of Debian's."""
 
 _DEFAULT_SYSTEM = r"""
 if [ -e /boot/grub ]; then entry=/boot/grub/grub.cfg
@@ -61,12 +63,12 @@ class Node:
 
     def ssh(self, script: str) -> str:
         """Run a script on the node over a new connection. It must succeed."""
-        done = self.lab.run(*SSH, f"set -e\n{script}")
+        done = self.lab.run(*SSH, f"{_ALL_PROGRAMS}set -e\n{script}")
         assert done.returncode == 0, f"on the node: {script}\nexit {done.returncode}: {done.stdout}{done.stderr}"
         return done.stdout.strip()
 
     def succeeds(self, script: str) -> bool:
-        return self.lab.run(*SSH, script).returncode == 0
+        return self.lab.run(*SSH, f"{_ALL_PROGRAMS}{script}").returncode == 0
 
     def wait_until_booted(self) -> None:
         """Until systemd has no more jobs, whether or not units failed."""

@@ -44,11 +44,17 @@
         #!/bin/sh
         PATH=/usr/bin:/usr/sbin exec efibootmgr "$@"
       ''} $out/bin/efibootmgr";
+      # The programs that a login finds on a system of programs.toml, with further packages.
+      known = builtins.fromTOML (builtins.readFile ./programs.toml);
+      words = text: builtins.filter builtins.isString (builtins.split "[ \n]+" text);
+      programsOf = system: more:
+        toString (map (name: known.packages.${name}) (words "${known.systems.common} ${known.systems.${system}}" ++ more));
       toplevel = host: more: build (settings // {
         inherit host keys kernel initrd debian efibootmgr;
         name = "nixos-system-${host}-25.11.${more.version or settings.version}";
         params = "${commonParams} ${settings.kernelParams}";
         programs = ./bin;
+        inPath = programsOf "default" ([ "etcd" ] ++ (if settings.loader == "grub" then [ "grub" ] else [ ]));
         realSwitch = if builtins.pathExists ./real-switch then ./real-switch else "";
         realSwitchSetup = ./real-switch.sh;
         systemConf = builtins.toFile "system.conf" "[Manager]\n# ${more.version or settings.version}\n";
@@ -56,7 +62,7 @@
           else toplevel host { version = "${settings.version}-${settings.specialisation}"; };
         args = [ ./toplevel.sh ];
       } // more);
-      installer = toplevel "nixos" (defaults // { installer = true; network = "DHCP=ipv4"; });
+      installer = toplevel "nixos" (defaults // { installer = true; network = "DHCP=ipv4"; inPath = programsOf "netboot" [ ]; });
 
       disk = "/dev/disk/by-id/virtio-LAB1";
       mount = "mount ${disk}-part2 /mnt; mkdir -p /mnt/boot; mount -o umask=0077 ${disk}-part1 /mnt/boot";

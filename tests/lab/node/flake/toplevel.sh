@@ -6,6 +6,7 @@ mkdir -p "$out"/bin "$out"/sw "$out"/www "$out"/etc/bin "$out"/etc/ssh "$out"/et
     "$units"/multi-user.target.wants
 cd "$out"
 
+# /usr/local/bin, which is empty, stands for the profiles in which a user installs more.
 if [ -z "$inPath" ]; then
     ln -s /usr/bin sw/bin
 else
