@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.nix.boot_order import LABEL, parse_entries
+from plasmatui.nix.boot_order import LABEL
 from tests.lab.jump import installing
 from tests.lab.node.debian import HERE as NODE
 from tests.lab.node.lab import PLASMATUI, Lab, Setup, missing
@@ -138,11 +138,12 @@ def test_new_system_boots_before_an_old_one_and_after_pxe_although_the_installer
         lab.wait_for(lambda: lab.plasmatui("engine", "start") == 0, "the engine")
         assert lab.plasmatui(*INSTALL) == 0
 
-        assert "the installer has no smartctl" in lab.run(*PLASMATUI, "ops", "show", "1", "--json").stdout
-        found = lab.run(*PLASMATUI, "ssh", "web1", "PATH=/usr/bin:/usr/sbin efibootmgr").stdout
-        now = parse_entries(found)
-        assert now.order[:3] == (pxe, now.current, old), found
-        assert now.entries[now.current].startswith(LABEL)
+        log = "".join(file.read_text() for file in lab.directory.glob("home/.local/state/plasmatui/*/operations/1/*"))
+        assert "the installer has no smartctl" in log
+        tried = re.findall(
+            r'BdsDxe: (?:failed to load|starting) Boot\w{4} "(.*?)"', lab.console.read_text(errors="replace")
+        )
+        assert (tried[-2].startswith("UEFI PXEv4"), tried[-1]) == (True, LABEL)
     finally:
         lab.stop()
         print(lab.logs())  # noqa: T201 - shown if the test failed

@@ -145,7 +145,7 @@ def test_setup_ends_a_wipe_outlives_the_logout_and_a_hook_finds_curl(host, evalu
     assert "systemctl start plasmatui.service" in host.plasmatui("engine stop").stdout
 
     # Each of these commands starts an engine in its own login.
-    plan = "power off node06 --read-only"
+    plan = "power off node06 --plan --json"
     assert "KillUserProcesses" not in host.plasmatui(plan).stdout
     host.plasmatui("engine stop")
     host.as_root("echo KillUserProcesses=yes >>/etc/systemd/logind.conf; systemctl restart systemd-logind")

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from plasmatui.base import logouts
 from plasmatui.model.operation import InstallOrder
 from plasmatui.model.words import OperationState
 from plasmatui.sim import toyflake
@@ -59,3 +60,15 @@ def test_voter_and_system_without_its_key_are_refused_in_the_plan(rack):
     voter, worker = Operator(rack).plan(KEXEC, "node01", "node06").nodes
     assert "reprovision" in voter.skipped
     assert (worker.error, "/var/lib/k.txt" in worker.skipped) == ("secrets", True)
+
+
+def test_plan_says_that_a_logout_would_end_the_engine(rack, tmp_path, monkeypatch):
+    def warns():
+        return any("loginctl enable-linger" in note for note in Operator(rack).plan(KEXEC, "node05").notes)
+
+    monkeypatch.setattr(logouts, "LOGIND", tmp_path)
+    monkeypatch.setattr(logouts, "LINGERING", tmp_path / "linger")
+    assert not warns()
+    (tmp_path / "cgroup").write_text("0::/user.slice/user-1000.slice/user@1000.service/app.slice/terminal.scope\n")
+    monkeypatch.setattr(logouts, "CGROUP", tmp_path / "cgroup")
+    assert warns()
