@@ -61,6 +61,7 @@ def test_only_real_work_blocks_a_reboot(container):
         assert done.returncode == 0, done.stderr
         return json.loads(done.stdout)
 
+    assert container.lab.run(*SSH, "command -v lslocks dpkg").stdout.split() == ["/run/current-system/sw/bin/lslocks"]
     container.ssh(HARMLESS)
     assert blockers() == []
     container.ssh(WORK)

@@ -20,7 +20,7 @@ _SSH = """
     -o ConnectTimeout=60 -o ServerAliveInterval=20
 """
 SSH = (*_SSH.split(), f"root@{ADDRESS}")
-_ALL_PROGRAMS = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin\n"
+_ALL_PROGRAMS = "PATH=$PATH:/usr/sbin:/usr/bin\n"
 """A login finds only the programs of NixOS. The tests themselves may use all of Debian's."""
 
 _DEFAULT_SYSTEM = r"""

@@ -37,6 +37,7 @@ sleep $activationSeconds
 ln -sfn $out/etc /etc/static
 cp $out/etc/ssh/keys /etc/ssh/authorized_keys.d/root
 ln -sfn $out /run/current-system
+${inPath:+grep -qs ^PATH= /etc/environment || echo PATH=/usr/local/bin:/run/current-system/sw/bin >>/etc/environment}
 mkdir -p /nix/var/nix/gcroots
 ln -sf /run/current-system /run/booted-system /nix/var/nix/gcroots/
 echo 25.11.$version >>/var/log/activations
@@ -75,7 +76,6 @@ key=/etc/ssh/ssh_host_ed25519_key
 lines "Port $sshPort" "HostKey $key" 'PasswordAuthentication no' 'UsePAM yes' 'Subsystem sftp internal-sftp' \
     'KexAlgorithms curve25519-sha256' \
     'AuthorizedKeysFile %h/.ssh/authorized_keys /etc/ssh/authorized_keys.d/%u' >etc/ssh/sshd_config
-[ -z "$inPath" ] || echo 'SetEnv PATH=/usr/local/bin:/run/current-system/sw/bin' >>etc/ssh/sshd_config
 unit sshd 'Description=SSH Daemon' "X-Restart-Triggers=$sshPort $version" '[Service]' KillMode=process Restart=always \
     "ExecStartPre=/bin/sh -c 'mkdir -p /run/sshd; test -s $key || ssh-keygen -q -t ed25519 -N \"\" -f $key'" \
     'ExecStart=/usr/sbin/sshd -D'
