@@ -9,7 +9,7 @@ from functools import lru_cache
 from typing import Final
 
 from plasmatui.importing import values
-from plasmatui.importing.documents import Fields, Item, Items, Word, word
+from plasmatui.importing.documents import Fields, Item, Items, Word, first_word, word
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Machine, Notes
 from plasmatui.importing.tables.layout import heading
@@ -175,13 +175,46 @@ def has_records(source: Source) -> bool:
 def _chosen(source: Source) -> tuple[list[tuple[str, Fields]], list[_Group]]:
     """Return the machine records of a file: the largest list or mapping whose entries contain addresses, and those
     like it beside it. Also return the groups beside them that are none."""
-    groups = list(_groups(source.documents))
+    groups = list(_groups([_with_joined_keys(document) for document in source.documents]))
     if not groups:
         return [], []
     best = max((group for group in groups if not _NO_MACHINES.search(group.key)), key=_Group.worth, default=groups[0])
     taken = [group for group in groups if group is best or group.like(best)]
     others = [group for group in groups if group.depth == best.depth and group not in taken]
     return [record for group in taken for record in group.records()], others
+
+
+def _with_joined_keys(item: Item) -> Item:
+    """Return a document in which each list of one-key items, `- hostname: a1` and `- mac: ...`, is a record. Where
+    the first key comes again, the next record begins."""
+    if isinstance(item, Word):
+        return item
+    joined: Fields | Items
+    if isinstance(item, Fields):
+        joined = Fields({key: _with_joined_keys(value) for key, value in item.items()})
+    else:
+        joined = Items(map(_with_joined_keys, item))
+        if records := _records_of_single_keys(joined):
+            joined = Items(records) if records[1:] else records[0]
+    joined.line = joined.line or item.line
+    return joined
+
+
+def _records_of_single_keys(entries: Items) -> list[Fields]:
+    """Return no record if the keys may be names of machines, as in `- node01: 10.0.0.1`."""
+    singles = [each for each in entries if isinstance(each, Fields) and len(each) == 1]
+    pairs = [(key, value, each.line) for each in singles for key, value in each.items()]
+    if len(singles) < len(entries) or not any(is_title(key) and isinstance(value, Word) for key, value, _ in pairs):
+        return []
+    records: list[Fields] = []
+    for key, value, line in pairs:
+        if key == pairs[0][0]:
+            records.append(Fields())
+            records[-1].line = line
+        if key in records[-1]:  # it may belong to this machine or to the next
+            return []
+        records[-1][key] = value
+    return records if len(records) < len(pairs) else []
 
 
 def _groups(documents: Sequence[Item]) -> Iterator[_Group]:
@@ -229,7 +262,8 @@ def _named(item: Fields | Items) -> list[tuple[str, Fields]]:
         if len({name for name, _ in found}) < len(found):  # what several share is no name: `host_profile: big`
             found = [(key, value) for key, value in item.items() if isinstance(value, Fields)]
     else:
-        found = [(name_in(value) or _name_below(value), value) for value in item if isinstance(value, Fields)]
+        records = (value for value in item if isinstance(value, Fields))
+        found = [(name_in(value) or _name_below(value) or _name_in_id(value), value) for value in records]
         for single in (each for each in item if isinstance(each, Fields) and len(each) == 1):  # - node01: {...}
             found += [(key, value) for key, value in single.items() if isinstance(value, Fields)]
     return [
@@ -261,6 +295,16 @@ def _name_below(record: Fields) -> str:
     """Return the host name in the record's own mappings, if there is exactly one."""
     names = [name for value in record.values() if isinstance(value, Fields) and (name := name_in(value, "host"))]
     return names[0] if len(names) == 1 else ""
+
+
+_NUMBER: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{12,}", re.I)
+"""A UUID or a hash, which nobody calls a machine by."""
+
+
+def _name_in_id(record: Fields) -> str:
+    """Return the value of the key `id`, if it can be a machine's name."""
+    name = first_word(record, "id", "Id", "ID")
+    return name if values.is_host(name) and not _NUMBER.fullmatch(name) and not values.macs_in(name) else ""
 
 
 def tells(record: Fields) -> bool:

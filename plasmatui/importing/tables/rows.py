@@ -65,7 +65,7 @@ class _Table:
         names, macs = self.roles["name"][0].index, self.roles["mac"][0].index
         marked = any(column.index < len(row.cells) and row.cells[column.index] for column in self.roles["name"])
         own = machine.bmc or machine.unit or (machine.ip and "interface" not in self.roles)
-        return names < macs and not marked and not own
+        return names < macs and not (marked or own or self.sure)
 
 
 def machines_of(sheet: Sheet, notes: Notes, origin: str, titles: Sequence[str] = ()) -> list[Machine]:
