@@ -6,7 +6,17 @@ from collections.abc import Sequence
 from typing import Final
 
 from plasmatui import units
-from plasmatui.model.health import DISK_FULL, LOGIN_LOST, NODE_DOWN, PART_SILENCED, POWER_LOST, kind_of
+from plasmatui.model.health import (
+    DISK_FAILING,
+    DISK_FULL,
+    LOGIN_LOST,
+    MIRROR_DEGRADED,
+    NODE_DOWN,
+    PART_SILENCED,
+    POWER_LOST,
+    STORAGE_MISSING,
+    kind_of,
+)
 from plasmatui.model.judgement import FRESH, Fault, judge
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import Part, PartKind, Verdict
@@ -18,6 +28,7 @@ from plasmatui.text import clean_line
 
 _OF_SERVICES: Final = {"service-unhealthy": "unhealthy", "service-silent": "silent"}
 """Findings whose subjects are services."""
+_OF_PARTS: Final = {DISK_FULL: "full", DISK_FAILING: "failing", STORAGE_MISSING: "missing", PART_SILENCED: "silenced"}
 _SPELLED: Final = {
     word.lower(): word for word in ("BMC", "DHCP", "HTTP", "iPXE", "MAC", "NIC", "NixOS", "SOL", "SSH", "TFTP", "TLS")
 }
@@ -91,9 +102,8 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
     if _named_part(faults[0]) is not None:
         part, *others = _parts_of(faults)
         name = part.short_name if len(part.short_name) <= _LONGEST_NAME else words_of(part.kind)
-        how = {DISK_FULL: "full", PART_SILENCED: "silenced"}.get(finding.id, "fault")
         more = f" +{len(others)}" if others else ""
-        return f"{clean_line(name)} {how}{more}"
+        return f"{clean_line(name)} {_state_of(part, faults)}{more}"
     if finding.id in _OF_SERVICES and finding.subjects:
         return _service_words(state, finding)
     parts = (each.part for each in faults if each.finding.id == finding.id)
@@ -102,6 +112,13 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
         more = f" +{len(of_units) - 1}" if of_units[1:] else ""
         return f"{clean_line(of_units[0].name, 60)} {how}{more}"
     return words_of(finding.id)
+
+
+def _state_of(part: Part, faults: Sequence[Fault]) -> str:
+    id_ = next(each.finding.id for each in faults if each.part == part)
+    if id_ == MIRROR_DEGRADED and part.kind is PartKind.DISK:  # it has dropped out, or has errors
+        return "mirror fault"
+    return _OF_PARTS.get(id_, "fault")
 
 
 def _service_words(state: NodeState, finding: Finding) -> str:

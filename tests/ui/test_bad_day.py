@@ -72,9 +72,11 @@ def test_the_legend_has_a_different_sign_for_each_condition(glyph):
 @pytest.mark.parametrize(
     ("faults", "words"),
     [
-        (DISK, "sdb fault"),
-        ((SUPPLY, *DISK), "sdb fault +1"),
+        (DISK, "sdb mirror fault"),
+        ((SUPPLY, *DISK), "sdb mirror fault +1"),
         (DISK[2:], "md126 fault"),
+        ((part("disk-failing", "sdb", PartKind.DISK),), "sdb failing"),
+        ((part("storage-missing", "/srv", PartKind.FILE_SYSTEM),), "/srv missing"),
         ((part("disk-full", "/srv", PartKind.FILE_SYSTEM),), "/srv full"),
         ((part("part-failed", "Physical Disk 0:1:3", PartKind.DISK),), "disk fault"),
         ((part("mirror-degraded", "", PartKind.ARRAY),), "mirror degraded"),
@@ -105,7 +107,7 @@ async def test_down_and_needs_a_part_differ_and_the_command_agrees(cockpit):
         listed = [(each.subject, each.state) for each in ui.context.problems]
         assert listed == [
             ("node09", "down"),
-            ("node01", "sdb fault"),
+            ("node01", "sdb mirror fault"),
             ("node02", "PSU2 fault"),
             ("node03", "BMC unreachable"),
         ]

@@ -164,7 +164,7 @@ async def test_a_lost_majority_is_one_problem_whose_key_switches_the_voter_on(co
     async with cockpit(without_majority(), size, grid=True) as ui:
         assert [(each.state, each.nodes) for each in ui.context.problems] == [
             ("quorum lost", ("node01", "node02", "node03")),
-            ("sdb fault", ("node08",)),
+            ("sdb mirror fault", ("node08",)),
         ]
         await ui.press("right", "right")
         await ui.settle(lambda: "node03  status" in ui.text())

@@ -150,7 +150,7 @@ async def test_y_copies_the_shown_address_and_a_problem_for_a_ticket(cockpit):
         assert copied.read_text() == "10.0.200.10"
         await ui.press("y", *["down"] * 5, "enter")
         ticket = copied.read_text()
-        assert ticket.startswith("node01 sdb fault (mirror-degraded)\n")
+        assert ticket.startswith("node01 sdb mirror fault (mirror-degraded)\n")
         assert "node01, rack r1, unit 1, serial CHASSIS7" in ticket
         assert f"Part serial: {SERIAL}" in ticket
 
