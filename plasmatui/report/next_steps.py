@@ -273,6 +273,10 @@ class Situation:
                 return voters  # with the majority back, no override is needed
             if check.refusal:
                 return _with_refusal(self._with_hazards(ByHand(step.why, FAILED_OPERATION, nodes), step), step, check)
+        if any(each.number == step.retry_of and each.kind == "recover" for each in self.failed):
+            # It would choose its acts anew, and only a cause is evidence for a repair.
+            doubt = "Retry it only if a repair is still needed."
+            return self._with_hazards(_doubted(step, doubt, FAILED_OPERATION, nodes), step)
         return self._unless_hazardous(step) or step
 
     def _unless_hazardous(self, step: NextStep | None) -> NextStep | None:

@@ -86,9 +86,6 @@ def after_failure(
         if unready:
             what += f" {state.name} is not ready in {', '.join(unready)}."
         return ByHand(f"Operation {number} has failed again. {what}", recipe, (state.name,), unready, then=retry)
-    if failure.kind == "recover":  # it chooses its acts anew, so only a cause is evidence for it
-        what = f"{retry.why} Retry it only if {state.name} still needs a repair."
-        return ByHand(what, recipe, (state.name,), then=retry)
     if fails_again(error_on(state.name, failure)):
         return ByHand(f"{retry.why} {what}", recipe, (state.name,), then=retry)
     return retry
