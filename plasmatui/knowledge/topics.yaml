@@ -143,21 +143,20 @@ flake:
   what-a-generated-system-has: >-
     custom disk partitions, file system choice, RAID1, LVM, ZFS, mirrored boot, add swap, boots with one disk lost
 health:
-  check-the-clusters-health: status of all nodes, overview, certificate expiry warning, service status
+  check-the-clusters-health: status of all nodes, overview, service status
   raft-groups: etcd no leader, leader election, cluster degraded, list etcd members
   etcd-and-consul: database space exceeded, etcd size grows, quota, compaction, defragment
   kubernetes-slurm-and-ceph: node NotReady
   check-systems-and-configuration-drift: >-
     out of date hosts, up to date, differs from configuration, pending reboot, compare current and desired state, CPU
-    usage alert, memory usage, high load, disk usage warning, resource threshold
+    usage alert, memory usage, high load, disk usage warning
   what-is-monitored: >-
-    hardware monitoring, degraded RAID, disk space alert, host down, polling interval, overheating, fan failure, PSU
-    failure, ZFS pool status, scrub schedule, checksum errors, read-only file system
+    hardware monitoring, degraded RAID, disk space alert, host down, overheating, fan failure, PSU failure, ZFS pool
+    status, scrub schedule, checksum errors, read-only file system
   what-is-expected-of-a-node: planned outage, no alerts in maintenance
   the-next-step: self-healing, automatic remediation
   smart-status-and-disk-wear: >-
-    SSD wear, bad sectors, predict disk failure, smartd, standby, spin down, drive marked as failed, short or long
-    self-test, MegaRAID, HBA, USB drive, drive temperature, lifespan, TBW, media errors
+    SSD wear, bad sectors, predict disk failure, smartd, drive marked as failed, short or long self-test, lifespan, TBW
   missing-storage: mount point monitoring
   failed-units: systemd service fails, notification, crash loop, degraded
   add-a-check-of-your-own: >-
@@ -462,6 +461,10 @@ keys:
   keys: keybindings, shortcuts, remap, hotkeys, keyboard, vim keys
   nodes: custom columns, sort, saved filters
   logs: save logs to a file, wrap lines
+monitoring-rules:
+  how-often-a-node-is-read: polling interval
+  verdicts-and-findings: certificate expiry warning, resource threshold
+  when-a-disk-is-failing: standby, spin down, MegaRAID, HBA, USB drive, drive temperature, media errors
 limits:
   what-plasmatui-does-not-do: >-
     unsupported, flash firmware, hardware RAID, diskless, web UI, REST API, LDAP, OIDC, Windows, DHCPv6, non-NixOS
