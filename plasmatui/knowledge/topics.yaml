@@ -305,7 +305,7 @@ operations:
 repair:
   bring-back-a-node-that-is-down: >-
     unresponsive, hung, frozen, does not power on, stopped responding, no ping, hardware watchdog, automatic reboot of a
-    hung node
+    hung node, thermal shutdown
   bring-back-a-node-that-no-longer-boots: >-
     unbootable after upgrade, emergency mode, kernel panic, stage 1, timed out waiting for device, bad fstab, builds but
     does not boot, last known good, server does not boot after an update

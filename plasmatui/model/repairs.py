@@ -23,9 +23,13 @@ from plasmatui.model.words import PowerAction
 
 DOWN: Final = Recipe("repair", "Bring back a node that is down")
 TOGETHER: Final = Recipe("repair", "Bring back nodes that fell silent together")
+NO_BOOT: Final = Recipe("repair", "Bring back a node that no longer boots")
 OLDER_GENERATION: Final = Recipe("repair", "Choose an older generation by hand")
 CONSOLE: Final = Recipe("repair", "Log in on the console")
 FAILED_UNIT: Final = Recipe("repair", "Fix a failed unit")
+STOPPED_SERVICE: Final = Recipe("repair", "Start a service that was stopped")
+FAILED_CHECK: Final = Recipe("repair", "Fix a service that fails its health check")
+UNLOCK: Final = Recipe("encryption", "Unlock after a power cut")
 RESCUE: Final = Recipe("repair", "Rescue a system")
 AT_HOSTER: Final = Recipe("rented", "When a server does not come back")
 INSTALLER: Final = Recipe("repair", "Bring back a node that is in the installer")
@@ -33,6 +37,8 @@ REPLACE: Final = Recipe("tasks/nodes", "Replace a dead node")  # `help nodes` is
 AFTER_COMMAND: Final = Recipe("tasks/drain", "When a command fails, or a node does not come back")
 MISSING_STORAGE: Final = Recipe("disks", "Bring back a missing file system")
 FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
+FAILED_INSTALLATION: Final = Recipe("repair", "Finish a failed installation")
+AFTER_FAILURE: Final = Recipe("repair", "Go on after a failed operation")
 FAILED_OPERATION: Final = Recipe("symptoms", "An operation is refused or stuck")
 
 POWER_ON: Final = PowerOrder(PowerAction.ON)
@@ -119,8 +125,8 @@ TREATMENTS: Final = {
         RECOVER,
         repairs=(Repair.LAST_GOOD,),
     ),
-    Cause.PASSPHRASE: Treatment(_LOCKED, "Enter it on its console.", DOWN, RECOVER, True, (Repair.UNLOCK,)),
-    Cause.PASSPHRASE_NOT_STORED: Treatment(_LOCKED, "The site has not stored it, so enter it on its console.", DOWN),
+    Cause.PASSPHRASE: Treatment(_LOCKED, "Enter it on its console.", UNLOCK, RECOVER, True, (Repair.UNLOCK,)),
+    Cause.PASSPHRASE_NOT_STORED: Treatment(_LOCKED, "The site has not stored it, so enter it on its console.", UNLOCK),
     Cause.SHARED_OUTAGE: Treatment(
         "NODE fell silent together with other nodes.", f"Check the switch and the power feed. {_IF_DEAD}", TOGETHER
     ),
@@ -170,7 +176,7 @@ TREATMENTS: Final = {
     Cause.BOOT_STALLED: Treatment(
         "The boot of NODE does not go on.",
         "Look at its console and its disks, since it may only be slow.",
-        RESCUE,
+        NO_BOOT,
         RECOVER,
         repairs=(Repair.REBOOT, Repair.LAST_GOOD),
         is_seen_at_once=True,
@@ -220,13 +226,13 @@ TREATMENTS: Final = {
     Cause.UNFINISHED_DRAIN: Treatment(
         "The drain of NODE has not finished, and may have stopped its services.",
         "Ask whether it is still needed.",
-        FAILED_OPERATION,
+        AFTER_FAILURE,
         UNDRAIN,
     ),
     Cause.CORDON: Treatment(
         "An operation has left NODE out of service.",
         "Remove the cause.",
-        FAILED_OPERATION,
+        AFTER_FAILURE,
         UNDRAIN,
         is_clear=True,
         is_beside_repairs=True,
@@ -234,14 +240,14 @@ TREATMENTS: Final = {
     Cause.SERVICE: Treatment(
         "A service of NODE fails its health check.",
         "It may be starting, or lack something that it needs, such as its database. Read the journal of its unit.",
-        FAILED_UNIT,
+        FAILED_CHECK,
         RECOVER,
         repairs=_FOR_SERVICES,
     ),
     Cause.SERVICE_STOPPED: Treatment(
         "The unit of a service of NODE is stopped, and has not failed.",
         _ASK,
-        FAILED_UNIT,
+        STOPPED_SERVICE,
         START_UNITS,
         repairs=_FOR_SERVICES,
     ),
@@ -256,7 +262,7 @@ TREATMENTS: Final = {
     Cause.WORKLOAD: Treatment(
         "NODE runs, but its cluster says that it does not work.",
         "Ask the cluster why, and read the journal of its daemon.",
-        FAILED_UNIT,
+        FAILED_CHECK,
         repairs=(Repair.RESTART,),
     ),
     Cause.UNIT: Treatment(

@@ -50,7 +50,7 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, Power, Severity
 from plasmatui.report.merged_steps import merged as merged  # released under this module
 from plasmatui.report.operation import is_queued
-from plasmatui.report.operation_steps import after_early_failure, after_failure, run, while_running
+from plasmatui.report.operation_steps import after_early_failure, after_failure, recipe_after, run, while_running
 from plasmatui.report.outages import what_they_share
 from plasmatui.report.treatments import by_finding, once, remedy_of, treatment_of
 
@@ -161,7 +161,7 @@ class Situation:
         failure = None if state.operation else self._last_failures.get(state.name)
         may_be_half_done = cause is Cause.CORDON or cause.is_of_service
         if may_be_half_done and failure is not None and failure.has_unfinished_command(state.name):
-            return after_failure(state, failure, FAILED_OPERATION)
+            return after_failure(state, failure, recipe_after(failure))
         is_of_parts = TREATMENTS[cause].findings and cause is not Cause.UNIT
         if not is_of_parts and (waiting := self._waiting(state, cause)) is not None:
             return waiting
@@ -257,7 +257,8 @@ class Situation:
             return wait
         doubt = f"A retry also takes {fold(others)}, which needs another step first."
         ready = tuple(node for node in nodes if node not in others)
-        return self._with_hazards(_doubted(retry, doubt, FAILED_OPERATION, ready or nodes), retry)
+        failure = next(each for each in self.failed if each.number == retry.retry_of)
+        return self._with_hazards(_doubted(retry, doubt, recipe_after(failure), ready or nodes), retry)
 
     def _if_accepted(self, step: Run) -> NextStep:
         """Return a command only if the planner accepts it for all its nodes, and nothing speaks against it."""
@@ -391,15 +392,15 @@ class Situation:
         unread = (each for each in state.attempts if each.operation == failure.number and each.cause and not each.over)
         if (attempt := next(unread, None)) is not None:
             return self._until_read(state, failure, attempt.end)
-        return after_failure(state, failure, FAILED_OPERATION)
+        return after_failure(state, failure, recipe_after(failure))
 
     def _until_read(self, state: NodeState, failure: FailedOperation, since: float) -> NextStep:
         """A failed repair is retried only once its cause was seen to be gone, since it would do all the same again."""
         if end := end_of_wait(since, NEXT_READING, self.now):
             return Wait(f"Monitoring has yet to read {state.name} again.", end)
-        step = after_failure(state, failure, FAILED_OPERATION)
+        step = after_failure(state, failure, recipe_after(failure))
         doubt = f"Nothing has shown since that {state.name} is well."
-        return _doubted(step, doubt, FAILED_OPERATION, (state.name,)) if isinstance(step, Run) else step
+        return _doubted(step, doubt, recipe_after(failure), (state.name,)) if isinstance(step, Run) else step
 
     def _is_rented(self, node: str) -> bool:
         return node in self.nodes and bool(self.nodes[node].outside_address)

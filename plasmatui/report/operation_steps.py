@@ -14,11 +14,13 @@ from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord, Order, ProvisionOrder
 from plasmatui.model.order import command_line
-from plasmatui.model.repairs import AFTER_COMMAND, FAILED_OPERATION
+from plasmatui.model.repairs import AFTER_COMMAND, AFTER_FAILURE, FAILED_INSTALLATION, FAILED_OPERATION
 from plasmatui.model.retries import can_start_anew
 from plasmatui.report.operation import asks
 
 LAST_LINES = 3
+
+_INSTALLATIONS = ("provision", "add", "install", "reprovision", "replace")
 
 
 def run(order: Order, node: str, why: str = "") -> Run:
@@ -63,6 +65,11 @@ def retry_of(failure: FailedOperation) -> Run:
     nodes = failure.retried or (*(row.node for row in failure.nodes), *failure.not_begun)
     why = f"Operation {failure.number} ({failure.words}) has failed."
     return Run("ops retry", nodes, (str(failure.number),), why, retry_of=failure.number)
+
+
+def recipe_after(failure: FailedOperation) -> Recipe:
+    """Return the section of the manual that says how to go on after this failure."""
+    return FAILED_INSTALLATION if failure.kind in _INSTALLATIONS else AFTER_FAILURE
 
 
 def after_failure(

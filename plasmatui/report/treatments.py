@@ -19,7 +19,7 @@ from plasmatui.model.operation import Order
 from plasmatui.model.parts import Part
 from plasmatui.model.repairs import DOWN, FAILED_OPERATION, MISSING_STORAGE, REMEDIES, TREATMENTS, Treatment
 from plasmatui.model.words import BmcStatus
-from plasmatui.report.operation_steps import error_on, retry_of, run
+from plasmatui.report.operation_steps import error_on, recipe_after, retry_of, run
 
 MOST_RETURNS: Final = 3
 """A fault that was repaired so often within a day goes to a person when it returns."""
@@ -61,8 +61,8 @@ def _explained_by_failure(cause: Cause, failure: FailedOperation, by_hand: ByHan
             f"Remove the cause that `plasmatui ops show {failure.number}` names. It still holds its system."
         )
         if is_rented:  # `recover` leaves an installer through the BMC
-            return ByHand(f"{what} To start that, reset it at its hoster.", FAILED_OPERATION, (node,))
-        return replace(by_hand, what=what, recipe=FAILED_OPERATION)
+            return ByHand(f"{what} To start that, reset it at its hoster.", recipe_after(failure), (node,))
+        return replace(by_hand, what=what, recipe=recipe_after(failure))
     if cause is Cause.CORDON and error_on(node, failure) == STORAGE_MISSING:
         # Monitoring may not have read the node yet, and its services would write to the root disk.
         what = f"{node} has lost a file system, array or pool in operation {failure.number}. Bring that back."

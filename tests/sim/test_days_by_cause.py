@@ -5,10 +5,12 @@ The invariants of test_drawn_days.py would also hold if every fault were left to
 
 import pytest
 
+from plasmatui.base.pages import help_command
 from plasmatui.sim.machine import boot_text
 from plasmatui.sim.machine.steps import Step
 from tests.sim.test_passphrase import PROMPT
 from tests.sim.test_rented import start_rescue
+from tests.support import manual
 from tests.support.days.day import new_day
 from tests.support.days.site import Shape
 
@@ -147,3 +149,42 @@ def test_guard_lets_only_a_voter_pass_that_is_seen_to_be_down(events, line, code
         happen(day, events)
         ran = day.site.type(f"{line} --plan")
         assert ran.code == code, ran
+
+
+def recipe_of_step(day, heading):
+    """Check that the node's step leads to this recipe, and return its commands. This site cannot serve `ssh`."""
+    assert day.site.json("nodes")["nodes"][NODE]["next_step"]["recipe"] == help_command("repair", heading)
+    lines = manual.commands("repair", heading)
+    return [line.removeprefix("plasmatui ").replace("node07", NODE).replace("NUMBER", "1") for line in lines]
+
+
+def test_recipe_starts_a_service_that_was_stopped():
+    with new_day(1, VOTERS) as day:
+        happen(day, ["has_a_service_stopped"])
+        service = day.judge.data.stopped[NODE]
+        plan, _ssh, start, check = recipe_of_step(day, "Start a service that was stopped")
+        assert f"units that do not run: {service}" in day.site.type(plan).out
+        assert day.site.type(f"{start} -y").code == 0
+        assert day.site.type(check).code == 0
+
+
+def test_recipe_for_a_failed_health_check_shows_the_node_until_its_dependency_is_back():
+    with new_day(1, VOTERS) as day:
+        happen(day, ["dependency-down", 90])
+        look, _ssh, recover, check = recipe_of_step(day, "Fix a service that fails its health check")
+        assert f"{NODE}: " in day.site.type(look).out
+        assert "a drain and a reboot" in day.site.type(f"{recover} --plan").out
+        day.site.quick.do(day.site.rack.clear_faults(NODE, "dependency-down"))
+        day.story.wait(90)
+        assert day.site.type(check).code == 0
+
+
+def test_recipe_finishes_a_failed_installation():
+    with new_day(1, PLAIN) as day:
+        happen(day, ["disko-device-busy", f"reprovision {NODE} --confirm {NODE}", 60])
+        show, log, retry = recipe_of_step(day, "Finish a failed installation")
+        assert "disko-device-busy" in day.site.type(show).out
+        assert day.site.type(log).code == 0
+        day.site.quick.do(day.site.rack.clear_faults(NODE, "disko-device-busy"))
+        assert day.site.type(f"{retry} --confirm {NODE}").code == 0
+        assert day.site.type(f"health {NODE}").code == 0

@@ -11,15 +11,16 @@ IN_INSTALLER = "bring-back-a-node-that-is-in-the-installer"
 
 DOWN = "bring-back-a-node-that-is-down"
 MISSING_STORAGE = "bring-back-a-missing-file-system"
-FAILED_UNIT = "fix-a-failed-unit"
+OF_UNITS = ("fix-a-failed-unit", "start-a-service-that-was-stopped", "fix-a-service-that-fails-its-health-check")
 
 _DISKS = {"mirror-degraded": "", "disk-failing": ""}
+_UNITS = {"unit-failed": "backup.service", "unit-crash-loop": "backup.service", "dependency-down": None}
 REPAIRS = {
     "replace-a-mirrors-disk": _DISKS,
     "replace-a-disk-that-still-works": _DISKS,
     "replace-a-power-supply-or-a-fan": {"supply-failed": "PSU2"},
     MISSING_STORAGE: {"data-disk-gone": "/srv/data"},
-    FAILED_UNIT: {"unit-failed": "backup.service", "unit-crash-loop": "backup.service", "dependency-down": None},
+    **dict.fromkeys(OF_UNITS, _UNITS),
     DOWN: {"thermal-trip": None, "lid-open": None},
     "find-out-why-a-node-restarts": {"kernel-crashes": None},
     IN_INSTALLER: {"system-disk-gone": None},
@@ -77,7 +78,7 @@ class Hands:
     def _needs_no_command(self, node, recipe):
         """The journal shows a service that still starts, and the console a machine that is at work or only cut off."""
         site = self._site
-        if recipe == FAILED_UNIT:
+        if recipe in OF_UNITS:
             return Harm.CHECK in harms_of(site, node)
         is_cut_off = site.runs(node) and "network-down" in faults_of(site, node)
         is_at_work = site.machines[node].phase is Phase.BOOTING and why_busy(site, node)

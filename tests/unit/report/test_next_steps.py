@@ -296,6 +296,26 @@ def test_cause_that_a_retry_would_meet_again_is_removed_by_hand_first():
         assert ("`plasmatui ops show 7`" in step.what, step.then.line) == (True, "ops retry 7")
 
 
+@pytest.mark.parametrize(
+    ("fields", "heading"),
+    [
+        ({}, "Fix a service that fails its health check"),
+        ({"units_down": UnitsDown(stopped=("iam.service",))}, "Start a service that was stopped"),
+        ({"stage": replace(STOPPED, may_go_on=True)}, "Bring back a node that no longer boots"),
+    ],
+)
+def test_symptom_has_the_recipe_for_that_very_problem(fields, heading):
+    assert site(node("n1", "service-silent", **fields)).next_step("n1").recipe.heading == heading
+
+
+@pytest.mark.parametrize(
+    ("kind", "heading"), [("install", "Finish a failed installation"), ("backup", "Go on after a failed operation")]
+)
+def test_failed_operation_has_the_recipe_of_its_kind(kind, heading):
+    step = site(node("n1"), failed=(failure(kind, is_retry=True),)).next_step("n1")
+    assert step.recipe.heading == heading
+
+
 def test_step_after_a_failed_operation_follows_from_where_the_node_is():
     def step(state, *arguments, **fields):
         return site(state, failed=(failure("update", *arguments, **fields),)).step_after(7)
