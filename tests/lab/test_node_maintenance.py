@@ -114,8 +114,9 @@ until test -e /run/locked; do kill -0 $! || exit; sleep 0.2; done
 
 SLOW_UPGRADE = """
 echo 'DPkg::Pre-Invoke { "touch /run/locked; until test -e /run/go; do sleep 0.2; done"; };' >/run/slow.conf
+echo 'DPkg::Options { "--force-confold"; };' >>/run/slow.conf
 apt-get update
-systemd-run --unit=upgrade -E PATH -E LD_LIBRARY_PATH apt-get -c /run/slow.conf -y -o Dpkg::Options::=--force-confold upgrade
+systemd-run --unit=upgrade -E PATH -E LD_LIBRARY_PATH apt-get -c /run/slow.conf -y upgrade
 until test -e /run/locked; do systemctl -q is-active upgrade || exit; sleep 0.2; done
 """
 
