@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Sequence
 from typing import Final
 
@@ -28,6 +29,8 @@ MOST_RETURNS: Final = 3
 def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
     """Return the step for a cause, from its row in `TREATMENTS`. `failure`: the node's last failed operation."""
     treatment = TREATMENTS[cause]
+    if cause is Cause.POWER and state.why_off is not None:
+        treatment = dataclasses.replace(treatment, fact=f"{treatment.fact} {state.why_off.sentence()}")
     by_hand = _work_by_hand(state, treatment)
     if treatment.findings:
         of_parts = by_finding(state, [each for each in judge(state).faults if each.finding.id in treatment.findings])
@@ -42,8 +45,6 @@ def _explained_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> By
     """Return a cause's work by hand with the part that a finding names, or None."""
     if cause is Cause.WORKLOAD:
         return replace(by_hand, parts=tuple(sorted(failed_workloads(state))))
-    if cause is Cause.POWER and state.why_off is not None:
-        return _work_by_hand(state, TREATMENTS[cause], state.why_off.sentence())
     if cause not in (Cause.BOOT, Cause.BOOT_STALLED) or (stopped := boot_fault(state)) is None:
         return None
     kind = kind_of(stopped.finding.id)

@@ -354,6 +354,13 @@ def test_node_that_has_lost_its_storage_in_a_reboot_is_not_simply_undrained():
     assert site(cordoned, failed=[failure("reboot")]).next_step("n1").name == "undrain"
 
 
+def test_step_says_both_why_a_machine_is_off_and_that_switching_it_on_has_failed():
+    tried = Attempt("power on", 200.0, False, Cause.POWER, operation=7)
+    off = node("n1", "power-lost", power=OFF, why_off=WhyOff((OffReason.HEAT,)), attempts=(tried,))
+    what = site(off).next_step("n1").what
+    assert ("overheated" in what, "`power on` has not helped" in what) == (True, True)
+
+
 def test_node_whose_old_system_failed_too_is_not_simply_undrained():
     cordoned = node("n1", flags=("cordoned",), facts=NodeFacts(system=SystemFacts(NOW, SystemKind.NIXOS)))
     assert gist(site(cordoned, failed=[failure("update", not_back=("n1",))]).next_step("n1")) == "by hand, undrain n1"
