@@ -291,16 +291,17 @@ def test_recover_names_a_failed_unit_outside_the_profile_and_disturbs_nothing(ra
     assert (system.current, counters(rack, node).boots) == before
 
 
-def test_recover_reboots_in_order_and_undoes_a_system_that_does_not_help(rack, operator, node, monkeypatch):
+def test_recover_reboots_in_order_and_keeps_a_system_that_has_passed_its_gate(rack, operator, node, monkeypatch):
     monkeypatch.setattr(recover, "SETTLE", 6)
     monkeypatch.setattr(recover, "_METHOD", dataclasses.replace(recover._METHOD, settle=6))
     assert update(rack, node).state is DONE
     system = system_of(rack, node)
     was, orders = system.current, counters(rack, node).orders
-    rack.rack.fault(node, "service-degraded")
+    boots = counters(rack, node).boots
+    rack.rack.fault(node, "dependency-down")
     record = operator.ended(operator.start(RecoverOrder(), node), LONG)
     assert record.nodes[0].error == "not-recovered", told(record)
-    assert step_of(record.nodes[0], "go-back") is not None
+    assert counters(rack, node).boots == boots + 1
     assert system.current is system.generations[system.chosen].build is was
     assert counters(rack, node).orders == orders
     assert marks(rack, node)[system.profile] == "good"

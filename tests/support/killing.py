@@ -240,7 +240,8 @@ async def _play(
     if word_of(order) != "certs-rotate":
         drop_tls(patch)
     for watch in (HealthWatch, SystemLooks):  # they only look, and take most of an engine's start
-        watch.run = _watch_nothing  # type: ignore[method-assign,assignment]
+        if not (watch is HealthWatch and word_of(order) == "recover"):  # it takes its readings from there
+            watch.run = _watch_nothing  # type: ignore[method-assign,assignment]
     async with Rack(RackOptions(nodes=5, on=4, speed=20, directory=directory, port=0)) as rack:
         engines = Engines(rack, loop, patch)
         await engines.start()
