@@ -64,7 +64,8 @@ ENOUGH = 5
 """Number of consecutive checks that find the same unit failed before the wait for it ends."""
 
 PACE = 2.0
-DIAGNOSE_LIMIT = 60.0
+DIAGNOSE_LIMIT = 120.0
+"""Seconds. A silent rented server lets four SSH attempts of 15 s each run out."""
 RESTART_LIMIT = 300.0
 
 QUIET_WAITS = 2
