@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Collection, Sequence
-from typing import TYPE_CHECKING, Final
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final, Protocol
 
 from msgspec.structs import replace
 
@@ -14,17 +14,14 @@ from plasmatui.model.busy import Blocker
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import accepts_login
 from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
-from plasmatui.model.operation import NodePlan, Step
+from plasmatui.model.operation import NodePlan, NodeRecord, Step
 from plasmatui.model.step import Effect
 from plasmatui.operations.kind import Kind
+from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.down import is_seen_down
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.turn_check import CONTINUE
-
-if TYPE_CHECKING:
-    from plasmatui.operations.runner.context import OperationContext
-    from plasmatui.operations.runner.work import NodeWork
 
 BUSY_TIMEOUT: Final = 1800.0
 """Seconds for which a busy node is waited for. unattended-upgrades gives itself as long to finish at a shutdown
@@ -76,11 +73,34 @@ async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
     return replace(plan, notes=(*plan.notes, *notes), hazards=tuple(notes))
 
 
+class HeldWork(Protocol):
+    """The part of `NodeWork` with which a step is held."""
+
+    node: str
+    site: Site
+    record: NodeRecord
+
+    @property
+    def is_cancelled(self) -> bool: ...
+
+    @property
+    def committed(self) -> bool: ...
+
+    @property
+    def left(self) -> str: ...
+
+    def say_waiting(self, text: str) -> None: ...
+
+    async def ask(self, question: str, answers: Mapping[str, str], *, undisturbed: bool) -> str: ...
+
+    def answer(self, answer: str) -> bool: ...
+
+
 class HazardCheck:
     """Holds the steps of one node. A step that a person has confirmed waits only for a busy node. One that the
     operation decides by itself holds for every reason that the plan has not named."""
 
-    def __init__(self, work: NodeWork, context: OperationContext) -> None:
+    def __init__(self, work: HeldWork, context: OperationContext) -> None:
         self._work = work
         self._context = context
         self._accepted: set[HazardKind] = {HazardKind.BUSY} if HazardKind.BUSY in context.overridden else set()

@@ -14,7 +14,7 @@ _WARNINGS: Final = {
     ),
     EndsWith.SESSION: (
         "systemd ends the engine and this operation with the login in which the engine was started, because "
-        "KillUserProcesses is set. Stay logged in, or see `plasmatui help engine run-it-under-systemd` first."
+        "KillUserProcesses is set. Stay logged in, or see `plasmatui help tasks/engine run-it-under-systemd`."
     ),
 }
 
