@@ -304,13 +304,15 @@ operations:
   after-a-crash: interrupted, terminal closed, laptop suspended
 repair:
   bring-back-a-node-that-is-down: >-
-    unresponsive, hung, frozen, does not power on, stopped responding, no ping, hardware watchdog, automatic reboot of a
-    hung node, thermal shutdown
+    unresponsive, hung, frozen, does not power on, stopped responding, no ping, thermal shutdown
   bring-back-a-node-that-no-longer-boots: >-
     unbootable after upgrade, emergency mode, kernel panic, stage 1, timed out waiting for device, bad fstab, builds but
     does not boot, last known good, server does not boot after an update
   choose-an-older-generation-by-hand: previous generation in boot menu
   bring-back-a-node-that-is-in-the-installer: returns to installer after reboot
+  restart-automatically: >-
+    hardware watchdog, automatic reboot of a hung node, RuntimeWatchdogSec, power restore policy, AC power recovery,
+    reboot on panic, self-healing
   find-out-why-a-node-restarts: >-
     random reboots, unexpected reboot, watchdog, reboot loop, crashes periodically, post-mortem, crash logs of previous
     boot

@@ -325,6 +325,8 @@ def test_modules_get_the_inputs_and_stay_out_of_the_images(tmp_path: Path) -> No
     assert [name for name, system in systems.items() if "mine" in system] == sorted(DISK_LAYOUTS)
     assert systems["single"]["nix"]["gc"]["automatic"] is True
     assert "panic=30" in systems["single"]["boot"]["kernelParams"]
+    with_watchdog = [name for name, system in systems.items() if "settings" in system.get("systemd", {})]
+    assert with_watchdog == sorted(DISK_LAYOUTS)
 
 
 @pytest.mark.parametrize("edit", ["", "{ mine = true; }"])

@@ -23,6 +23,7 @@ from plasmatui.setup.flake import generate
 from tests.lab.node import luks
 from tests.lab.node.units import provisioning_unit
 from tests.lab.test_whole_nixpkgs import evaluate, pytestmark, rendered  # noqa: F401 - a fixture and the marks
+from tests.support import manual
 from tests.support.rented import unit_texts
 from tests.unit.nix.test_running_network import ONLY_IPV6, ROUTED, V4, address, link, running
 
@@ -99,6 +100,31 @@ def test_encrypted_node_has_its_address_and_sshd_in_the_initrd(system, tmp_path)
     assert found["programs"]["systemd-reply-password"].endswith("/lib/systemd/systemd-reply-password")
     assert found["crypttab"].split() == luks.CRYPTTAB.split()
     assert found["root"] == "/dev/mapper/crypted"  # any other name times out at the prompt (release notes of 26.05)
+
+
+WATCHDOG = """let
+  seconds = settings: settings.Manager.RuntimeWatchdogSec or null;
+  with_ = module: (rendered.plain.extendModules { modules = [ module ]; }).config;
+  c = rendered.plain.config;
+in {
+  file = c.environment.etc."systemd/system.conf".text;
+  parameters = c.boot.kernelParams;
+  initrd = seconds c.boot.initrd.systemd.settings;
+  others = map (module: seconds (with_ module).systemd.settings) [ MODULES ];
+}"""
+
+
+def test_watchdog_is_armed_after_the_initrd_and_yields_to_crash_dumps_and_other_modules(evaluate, tmp_path):  # noqa: F811
+    rendered(tmp_path, INVENTORY)
+    turn_off, turn_on = manual.files("repair", "Restart automatically", "nix")
+    crash_dump = "boot.crashDump.enable = true;"
+    as_srvos = 'systemd.settings.Manager.RuntimeWatchdogSec = nixpkgs.lib.mkDefault "15s";'
+    modules = " ".join(f"{{ {lines} }}" for lines in (turn_off, crash_dump, crash_dump + turn_on, as_srvos))
+    found = evaluate(WATCHDOG.replace("MODULES", modules))
+    assert "RuntimeWatchdogSec=5min" in found["file"].splitlines()
+    assert "watchdog.stop_on_reboot=1" in found["parameters"]
+    assert found["initrd"] is None
+    assert found["others"] == ["off", None, "5min", "15s"]
 
 
 def test_initrd_has_the_bond_and_vlan_of_the_system(system):

@@ -155,7 +155,8 @@ def main(directory: Path) -> None:
         if not setup.blank:
             disk.move_tree_to_disk(encrypted=bool(setup.luks))
         daemons += [] if setup.builtin else start_pxe_servers(lab, setup)
-    hardware = VirtualMachine(tpm=setup.tpm) if setup.qemu else Container([Path(group) for group in setup.cgroups])
+    groups = [Path(group) for group in setup.cgroups]
+    hardware = VirtualMachine(tpm=setup.tpm, watchdog=setup.watchdog) if setup.qemu else Container(groups)
     machine = Machine(hardware, lab.bmc, lab.console)
     daemons.append(start("bmc", *lab.bmc.create(BMC_PASSWORD)))
     lab.bmc.set("power", "0" if setup.blank else "1")

@@ -63,6 +63,7 @@ class Setup:
             machine has the network that plasmatui renders.
         luks: the file of `luks.build_initrd`. The root file system of that machine is then encrypted.
         tpm: the virtual machine has a TPM, which is swtpm.
+        watchdog: the virtual machine has a hardware watchdog, which a system may arm.
         mirror: GRUB is on two further disks. The first disk stands in for the array that has the root file system.
         tied: the lab ends with the process that started it, however that ends.
     """
@@ -75,6 +76,7 @@ class Setup:
     builtin: bool = False
     luks: str = ""
     tpm: bool = False
+    watchdog: bool = False
     mirror: bool = False
     tied: bool = True
     debian: str = str(DEBIAN)

@@ -157,6 +157,7 @@ class VirtualMachine:
         without_pxe: int = 0,
         serial_port: int = 0,
         tpm: bool = False,
+        watchdog: bool = False,
     ) -> None:
         """If `OLD_DISK` exists, it is the first disk.
 
@@ -167,6 +168,7 @@ class VirtualMachine:
         """
         self._uefi = uefi
         self._tpm = tpm
+        self._watchdog = watchdog
         self._swtpm: subprocess.Popen[bytes] | None = None
         self._macs = macs
         self._unplugged = unplugged
@@ -208,7 +210,7 @@ class VirtualMachine:
             {uefi if self._uefi else "-machine graphics=off"} -device virtio-rng-pci
             {old_disk} -drive if=none,id=disk,format=raw,cache=unsafe,file={DISK}
             -device virtio-blk-pci,drive=disk,serial=LAB1{disk} {boot_disks} {" ".join(cards)}
-            {self._start_tpm() if self._tpm else ""}
+            {self._start_tpm() if self._tpm else ""} {"-device i6300esb" if self._watchdog else ""}
         """.split()
 
     def _start_tpm(self) -> str:

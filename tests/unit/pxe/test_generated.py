@@ -202,6 +202,19 @@ def test_earlier_flake_is_converted_once_with_its_inputs_and_a_copy(tmp_path, ve
     assert generate(site) == ""
 
 
+def test_flake_from_before_the_watchdog_gets_none_also_for_a_new_node(site):
+    file = site.with_name("flake") / "flake.nix"
+    head, _, _ = file.read_text().partition("      # The hardware watchdog")
+    file.write_text(f"{head}    ];\n  }};\n}}\n")
+    before = texts(site)
+    assert generate(site) == ""
+    assert texts(site) == before
+    site.write_text(f"{SITE}  n2: {{disks: [/dev/disk/by-id/b]}}\n")
+    generate(site)
+    assert "nodes/n2/configuration.nix" in texts(site)
+    assert b"watchdog" not in b"".join(texts(site).values()).lower()
+
+
 def test_edited_outputs_stay_and_learn_of_new_nodes(tmp_path):
     site = released_site(tmp_path, "0.5.0")
     mine = '{ services.x.nodes = [ "a" ]; } '

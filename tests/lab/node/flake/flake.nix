@@ -12,6 +12,7 @@
         mirror = ""; # "1": GRUB is on two further disks, as /boot and /boot-1
         initrdTag = "0"; # another one makes another initrd, which needs a reboot
         kernelParams = ""; # "root=/dev/vdb9" panics
+        watchdogSec = ""; # systemd's RuntimeWatchdogSec; with it, the driver of QEMU's watchdog is loaded
         network = "Address=192.0.2.11/24"; # lines of [Network], systemd.network(5)
         networkUnit = ""; # a whole unit in place of the one with `network`
         initrdFile = "${debian}/initrd";

@@ -95,6 +95,12 @@ echo "${bootDevice:-/dev/vda1} /boot vfat umask=0077 0 0" >etc/fstab
 # 90 seconds are systemd's default, which the lab lengthens. A boot counts as finished only after this wait.
 [ -z "$mirror" ] || printf 'LABEL=%s /%s vfat umask=0077,nofail,x-systemd.device-timeout=90 0 0\n' BOOT boot BOOT-1 boot-1 >etc/fstab
 [ -z "$appHealthy" ] || echo ok >www/health
+if [ -n "$watchdogSec" ]; then
+    lines '[Manager]' "RuntimeWatchdogSec=$watchdogSec" >etc/systemd/watchdog.conf
+    lines 'mkdir -p /etc/systemd/system.conf.d' 'ln -sf /etc/static/systemd/watchdog.conf /etc/systemd/system.conf.d/' >>activate
+    # As with udev, the device appears when systemd runs already.
+    unit watchdog-driver '[Service]' Type=oneshot RemainAfterExit=yes 'ExecStart=/usr/sbin/modprobe i6300esb'
+fi
 [ -z "$realSwitch" ] || . "$realSwitchSetup"
 [ -z "$withoutServices" ] || exit 0
 unit app '[Service]' DynamicUser=yes StateDirectory=app Restart=on-failure \
