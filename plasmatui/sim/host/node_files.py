@@ -22,7 +22,7 @@ from plasmatui.sim.host.builds import (
 from plasmatui.sim.host.disk import Disk
 from plasmatui.sim.host.file_tree import DIRECTORY, File, FileTree
 from plasmatui.sim.host.host import Host
-from plasmatui.sim.host.mounts import DATA, fstab, mountinfo
+from plasmatui.sim.host.mounts import DATA, VAULT, fstab, mountinfo
 from plasmatui.sim.host.system import InstalledSystem
 
 PROFILE = "/nix/var/nix/profiles/system"
@@ -111,6 +111,8 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
         yield "/proc/mdstat", _text(_mdstat(host))
         yield "/etc/fstab", _text(fstab(host))
         yield DATA.target, File(DIRECTORY)
+        if "unlocked-by-hand" in host.faults:
+            yield VAULT.target, File(DIRECTORY)
     if host.system is not None and "other-linux" in host.faults:
         yield "/etc/debian_version", _text("13.1\n")
         return

@@ -232,6 +232,7 @@ class Machine(Hosting):
 
     async def _lose_mains(self) -> None:
         """For so short a time that nobody misses the BMC."""
+        self.has_vanished = True
         await self._power_off()
         self.is_off_for_mains = True
         self._mains_returned()

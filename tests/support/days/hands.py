@@ -10,6 +10,7 @@ from tests.support.days.truth import HALF_DONE, OBSTACLE, Harm, faults_of, harms
 IN_INSTALLER = "bring-back-a-node-that-is-in-the-installer"
 
 DOWN = "bring-back-a-node-that-is-down"
+AT_HOSTER = "when-a-server-does-not-come-back"
 MISSING_STORAGE = "bring-back-a-missing-file-system"
 OF_UNITS = ("fix-a-failed-unit", "start-a-service-that-was-stopped", "fix-a-service-that-fails-its-health-check")
 
@@ -22,6 +23,7 @@ REPAIRS = {
     MISSING_STORAGE: {"data-disk-gone": "/srv/data"},
     **dict.fromkeys(OF_UNITS, _UNITS),
     DOWN: {"thermal-trip": None, "lid-open": None},
+    AT_HOSTER: {"thermal-trip": None, "lid-open": None},
     "find-out-why-a-node-restarts": {"kernel-crashes": None},
     IN_INSTALLER: {"system-disk-gone": None},
 }
@@ -33,7 +35,7 @@ AT_THE_CONSOLE = (
     "bring-back-nodes-that-fell-silent-together",
     "choose-an-older-generation-by-hand",
     "log-in-on-the-console",
-    "when-a-server-does-not-come-back",
+    AT_HOSTER,
     AFTER_COMMAND,
 )
 """Recipes in which a person looks at the machine's screen, and restarts it if that shows it to be dead."""

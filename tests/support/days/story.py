@@ -427,6 +427,7 @@ class Story:
         if site.terminal.engine is None or site.operations() or node in self._judge.acts.asked:
             return
         site.system(node).files.put(OBSTACLE, b"")
+        self._judge.causes.note(node, "failing command")
         options = self._chance.choice(("", " --no-drain"))
         self.order(f"reboot {node} --any-time --run {shlex.quote(UPGRADE)}{options}")
         site.until(lambda: not site.operations(), 120)

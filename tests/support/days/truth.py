@@ -114,7 +114,8 @@ def spare_voters(site):
 
 
 def votes(site, node):
-    return site.shape.has_voters and site.rack.cluster.groups["chainfire"].healthy(node)
+    group = site.rack.cluster.groups["chainfire"]
+    return site.shape.has_voters and node in group.voters and group.healthy(node)
 
 
 def why_next_boot_fails(site, node):
