@@ -275,6 +275,7 @@ class Engine:
             lambda: in_use().cluster,
             self._is_heard,
             self._runner.effects,
+            self._runner.blockers,
         )
         self._notifier = Notifier(self._store, self._memory, in_use, machines, LastHook(paths))
         self._hardware = HardwareWatch(self._store, in_use, machines, self._backend.query)

@@ -16,7 +16,7 @@ from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import GENERATION_DRIFT, STORAGE_NOT_MOUNTED
 from plasmatui.model.node import NodeState
-from plasmatui.model.repairs import AFTER_COMMAND, CONSOLE, FAILED_OPERATION, MISSING_STORAGE, STOPPED_SERVICE, TOGETHER
+from plasmatui.model.repairs import AFTER_COMMAND, CONSOLE, MISSING_STORAGE, OTHER_WORK, STOPPED_SERVICE, TOGETHER
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Power
 
@@ -50,16 +50,16 @@ _STARTS_SERVICES: Final = (*_ENDS_SYSTEM, Effect.POWERS_ON, Effect.STARTS_SERVIC
 
 _RULES: Final = {
     HazardKind.CONSOLE_IN_USE: _Rule((Effect.STOPS_MACHINE, Effect.STARTS_SERVICE), CONSOLE),
-    HazardKind.TAKEN_OUT: _Rule(_STARTS_SERVICES, FAILED_OPERATION, is_lasting=True),
+    HazardKind.TAKEN_OUT: _Rule(_STARTS_SERVICES, OTHER_WORK, is_lasting=True),
     HazardKind.STOPPED_SERVICE: _Rule((*_ENDS_SYSTEM, Effect.POWERS_ON), STOPPED_SERVICE, is_lasting=True),
-    HazardKind.STAGED_SYSTEM: _Rule(_ENDS_SYSTEM, FAILED_OPERATION, is_lasting=True),
-    HazardKind.TESTED_SYSTEM: _Rule(_ENDS_SYSTEM, FAILED_OPERATION, is_lasting=True),
+    HazardKind.STAGED_SYSTEM: _Rule(_ENDS_SYSTEM, OTHER_WORK, is_lasting=True),
+    HazardKind.TESTED_SYSTEM: _Rule(_ENDS_SYSTEM, OTHER_WORK, is_lasting=True),
     HazardKind.LOST_STORAGE: _Rule(_STARTS_SERVICES, MISSING_STORAGE, is_lasting=True),
     # A boot leaves it unmounted again, and does with its services what the last boot did.
     HazardKind.UNMOUNTED_STORAGE: _Rule((Effect.STARTS_SERVICE,), MISSING_STORAGE, is_lasting=True),
     HazardKind.UNFINISHED_COMMAND: _Rule(_STARTS_SERVICES, AFTER_COMMAND, is_lasting=True),
     HazardKind.SHARED_OUTAGE: _Rule((Effect.STOPS_MACHINE,), TOGETHER),
-    HazardKind.BUSY: _Rule((Effect.STOPS_MACHINE,), FAILED_OPERATION),
+    HazardKind.BUSY: _Rule((Effect.STOPS_MACHINE,), OTHER_WORK),
 }
 
 _CHANGE_SYSTEMS: Final = ("update", "rollback", "recover")

@@ -3,6 +3,7 @@
 import msgspec
 
 from plasmatui.model.bmc import BootDevice
+from plasmatui.model.busy import Blocker
 from plasmatui.model.diagnosis import Cause
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, SystemKind
@@ -209,6 +210,7 @@ class PlanCheck(msgspec.Struct, frozen=True):
         override: the options that overrule the refusal, if a guard has made it.
         protects_quorum: that guard is the quorum guard.
         effects: what its steps may do to the node. None if that is not known.
+        blockers: what the node itself says against a restart, if it was asked.
     """
 
     command: str
@@ -216,6 +218,7 @@ class PlanCheck(msgspec.Struct, frozen=True):
     override: tuple[str, ...] = ()
     protects_quorum: bool = False
     effects: tuple[Effect, ...] | None = None
+    blockers: tuple[Blocker, ...] = ()
 
 
 class NodeState(msgspec.Struct, frozen=True):

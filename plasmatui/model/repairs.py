@@ -39,6 +39,7 @@ MISSING_STORAGE: Final = Recipe("disks", "Bring back a missing file system")
 FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
 FAILED_INSTALLATION: Final = Recipe("repair", "Finish a failed installation")
 AFTER_FAILURE: Final = Recipe("repair", "Go on after a failed operation")
+OTHER_WORK: Final = Recipe("repair", "Wait for other work on a node")
 FAILED_OPERATION: Final = Recipe("symptoms", "An operation is refused or stuck")
 
 POWER_ON: Final = PowerOrder(PowerAction.ON)

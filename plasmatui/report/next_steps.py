@@ -38,9 +38,11 @@ from plasmatui.model.node import Node, NodeState, PlanCheck
 from plasmatui.model.operation import BootOrder, OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.repairs import (
+    AFTER_FAILURE,
     DOWN,
     FAILED_OPERATION,
     FAILED_UPDATE,
+    OTHER_WORK,
     POWER_ON,
     TREATMENTS,
     UNDRAIN,
@@ -265,7 +267,7 @@ class Situation:
         nodes = self._known(step)
         for node in nodes:
             if (lock := self.states[node].lock) is not None:
-                return _doubted(step, f"{lock.who} has locked {node}, so ask them first.", FAILED_OPERATION, (node,))
+                return _doubted(step, f"{lock.who} has locked {node}, so ask them first.", OTHER_WORK, (node,))
         for node in nodes:
             check = self._check_of(node, step)
             if check is None:
@@ -277,7 +279,7 @@ class Situation:
         if any(each.number == step.retry_of and each.kind == "recover" for each in self.failed):
             # It would choose its acts anew, and only a cause is evidence for a repair.
             doubt = "Retry it only if a repair is still needed."
-            return self._with_hazards(_doubted(step, doubt, FAILED_OPERATION, nodes), step)
+            return self._with_hazards(_doubted(step, doubt, AFTER_FAILURE, nodes), step)
         return self._unless_hazardous(step) or step
 
     def _unless_hazardous(self, step: NextStep | None) -> NextStep | None:
@@ -292,9 +294,9 @@ class Situation:
         """Without a word of the planner, a command may do anything."""
         found: list[Hazard] = []
         for node in self._known(command):
-            check = self._check_of(node, command)
-            effects = tuple(Effect) if check is None or check.effects is None else check.effects
-            found += hazards_of(effects, self.states[node], self.failed)
+            check = self._check_of(node, command) or PlanCheck(command.without_nodes)
+            effects = tuple(Effect) if check.effects is None else check.effects
+            found += hazards_of(effects, self.states[node], self.failed, blockers=check.blockers)
         return found
 
     def _known(self, step: Run) -> tuple[str, ...]:

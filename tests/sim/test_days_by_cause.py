@@ -117,6 +117,14 @@ def test_frozen_node_without_a_bmc_gets_the_recipe_of_its_kind(shape, recipe):
         assert day.site.json("nodes")["nodes"][NODE]["next_step"]["recipe"].endswith(recipe)
 
 
+@pytest.mark.many
+def test_recover_has_the_time_to_find_that_a_rented_server_is_silent():
+    with new_day(1, RENTED) as day:
+        happen(day, ["thermal-trip", 420, f"recover {NODE} -y"])
+        (row,) = day.site.quick._engines.record(1).nodes
+        assert (row.error, "reset it at its hoster" in row.message) == ("not-recovered", True), row.message
+
+
 @pytest.mark.parametrize(
     ("shape", "events", "outlook"),
     [
@@ -177,6 +185,16 @@ def test_recipe_for_a_failed_health_check_shows_the_node_until_its_dependency_is
         day.site.quick.do(day.site.rack.clear_faults(NODE, "dependency-down"))
         day.story.wait(90)
         assert day.site.type(check).code == 0
+
+
+def test_recipe_shows_who_works_on_a_node_and_its_command_follows_their_work():
+    with new_day(1, PLAIN) as day:
+        happen(day, [f"lock {NODE} --reason memory", "loses_power", 60])
+        audit, check = recipe_of_step(day, "Wait for other work on a node")
+        assert "lock" in day.site.type(audit).out
+        day.site.type(f"unlock {NODE}")
+        ran = day.site.type(check)
+        assert f"Run `plasmatui power on {NODE}`" in " ".join((ran.out + ran.err).split())
 
 
 def test_recipe_finishes_a_failed_installation():

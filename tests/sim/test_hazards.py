@@ -341,6 +341,12 @@ def test_script_gets_a_bounded_wait_an_error_and_an_override():
         assert BUSY_TIMEOUT <= scene.site.now - begin < BUSY_TIMEOUT + 120
         assert (ran.code != 0, scene.boots) == (True, 0)
         assert "--override busy" in " ".join((ran.out + ran.err).split())
+        (step,) = scene.day.owner.steps()
+        assert (step["kind"], "fwupd" in step["text"], step["then"]) == ("by-hand", True, "plasmatui ops retry 1")
+        scene.clear("inhibitor")
+        scene.story.wait(30)
+        assert [step["command"] for step in scene.day.owner.steps()] == ["plasmatui ops retry 1"]
+        scene.fault("inhibitor")
         assert scene.type("reboot NODE -y --soak 1 --override busy").code == 0, scene.told
         assert (scene.boots, scene.machine.interrupted) == (1, ["fwupd"])
 
@@ -357,6 +363,18 @@ def test_cancel_ends_the_wait_and_leaves_the_node_in_service():
         scene.clear("package-manager")
         scene.story.wait(60)
         assert (scene.boots, scene.units.is_active("prismnet")) == (0, True)
+
+
+@many
+def test_cancel_also_ends_the_wait_of_a_node_that_has_become_busy_after_its_drain():
+    with scene_of(SERVICES) as scene:
+        number = scene.start("reboot NODE --run 'sleep 60'")
+        scene.site.until(lambda: step_of(scene.row(number), "wait-command"), 120, pause=1)
+        scene.fault("inhibitor")
+        scene.story.wait(120)
+        scene.type(f"ops cancel {number}")
+        assert scene.until_it_ends_or_asks(number, 60).state.ended, scene.told
+        assert (scene.boots, scene.machine.interrupted) == (0, [])
 
 
 @many

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
+from plasmatui.model.busy import Blocker
 from plasmatui.model.consequences import GuardName, GuardRefusal
 from plasmatui.model.event import PlansChecked
 from plasmatui.model.evidence import is_in_trouble
@@ -36,6 +37,7 @@ PAUSE_PER_NODE: Final = 0.001
 """Seconds between two rounds while things change. A round takes about 50 µs for each node that is in trouble."""
 
 Objections = Callable[[Order, Collection[str]], Awaitable[Mapping[str, Problem | GuardRefusal]]]
+AskBlockers = Callable[[str], Awaitable[tuple[Blocker, ...]]]
 
 
 @dataclass
@@ -58,7 +60,7 @@ class PlanChecks:
 
     Args:
         objections: see `Runner.objections`. cluster: returns its name. heard: whether anybody reads the steps.
-        effects: see `Runner.effects`.
+        effects: see `Runner.effects`. blockers: see `Runner.blockers`.
     """
 
     def __init__(
@@ -69,8 +71,10 @@ class PlanChecks:
         cluster: Callable[[], str],
         heard: Callable[[], bool],
         effects: Callable[[Order, str], tuple[Effect, ...] | None] = lambda _, __: None,
+        blockers: AskBlockers | None = None,
     ) -> None:
         self._effects = effects
+        self._blockers = blockers
         self._store = store
         self._journal = journal
         self._objections = objections
@@ -123,6 +127,7 @@ class PlanChecks:
     async def _check(self, step: Run) -> None:
         nodes = [node for node in step.nodes if node in self._store.states]
         effects: dict[str, tuple[Effect, ...] | None] = {}
+        blockers: dict[str, tuple[Blocker, ...]] = {}
         try:
             order = step.order or await self._order_of_retry(step.retry_of)
             found = (
@@ -132,6 +137,7 @@ class PlanChecks:
             )
             if not isinstance(order, str):
                 effects = {node: self._effects(order, node) for node in nodes}
+                blockers = await self._blockers_of_refused(step)
         except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
             context = {"message": f"the check of `{step.line}`", "exception": error}
             asyncio.get_running_loop().call_exception_handler(context)
@@ -140,8 +146,18 @@ class PlanChecks:
             if (state := self._store.states.get(node)) is not None:
                 others = (each for each in state.plan_checks or () if each.command != step.without_nodes)
                 answer = self._answer(step.without_nodes, node, found.get(node))
-                checks = (*others, replace(answer, effects=effects.get(node)))
+                checks = (*others, replace(answer, effects=effects.get(node), blockers=blockers.get(node, ())))
                 self._store.tell(node, "planner", PlansChecked(tuple(sorted(checks, key=lambda each: each.command))))
+
+    async def _blockers_of_refused(self, step: Run) -> dict[str, tuple[Blocker, ...]]:
+        """Ask the nodes that a retry's operation has left alone whether they are busy. Only a retry is proposed to
+        restart a node that runs. Its other nodes may be thousands, and are asked at their turn."""
+        if self._blockers is None:
+            return {}
+        failures = (each for each in self._store.failed if each.number == step.retry_of)
+        rows = (row for each in failures for row in each.nodes if row.node in self._store.states)
+        refused = [row.node for row in rows if row.error == "refused"]
+        return dict(zip(refused, await asyncio.gather(*map(self._blockers, refused)), strict=True))
 
     async def _order_of_retry(self, number: int) -> Order | str:
         operations = self._store.operations

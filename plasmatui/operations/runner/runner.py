@@ -14,6 +14,7 @@ import msgspec
 
 from plasmatui import __version__
 from plasmatui.inventory.nodesets import fold
+from plasmatui.model.busy import Blocker
 from plasmatui.model.consequences import GuardRefusal
 from plasmatui.model.operation import (
     NOWHERE,
@@ -41,6 +42,7 @@ from plasmatui.operations.kinds import kind_of, order_of, word_of
 from plasmatui.operations.power.identify import Lights
 from plasmatui.operations.runner.claims import Access, Claim
 from plasmatui.operations.runner.contract import Contract
+from plasmatui.operations.runner.hazard_check import blockers_of
 from plasmatui.operations.runner.history import last_of_each
 from plasmatui.operations.runner.locking import is_foreign, locked
 from plasmatui.operations.runner.pacing import Budget
@@ -154,6 +156,10 @@ class Runner:
         """Return what the steps of an order may do to a node."""
         steps = Contract(order, self._site).steps_of(node)
         return tuple(sorted({step.effect for step in steps}))
+
+    async def blockers(self, node: str) -> tuple[Blocker, ...]:
+        """Return what a node says against its restart. One that cannot be asked says nothing."""
+        return await blockers_of(node, self._site) or ()
 
     async def with_lock(self, order: Order, nodes: tuple[str, ...]) -> Order:
         """Return an order that is started without a plan with its flake as it is now."""
