@@ -20,7 +20,7 @@ from plasmatui.client import EngineError
 from plasmatui.flake.deployed import was_rendered
 from plasmatui.flake.generated import is_generated, place_of
 from plasmatui.importing.tools.nixfiles import flake_at
-from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.inventory import Inventory, InventoryError
 from plasmatui.inventory.text.edit import Editor, Value
 from plasmatui.model import wire
 from plasmatui.pxe.render.files import WriteError
@@ -55,7 +55,7 @@ def set_up_flake(
     lacking = [name for name in nodes if not inventory.nodes[name].disks]
     if disks and (kept := [name for name in nodes if inventory.nodes[name].disks not in ((), tuple(disks))]):
         note(f"warning: --disk has no effect on {fold(kept)}. To choose other disks, edit `disks` in the inventory.")
-    chosen = {name: list(disks) for name in lacking} if disks else _ask_disks(settings, lacking, questions)
+    chosen = {name: list(disks) for name in lacking} if disks else _ask_disks(settings, inventory, lacking, questions)
     with reported():
         if chosen:
             editor = Editor(files.inventory)
@@ -93,9 +93,11 @@ def _generate(files: Files, *, emergency_access: bool, new_password: bool) -> No
         raise Failure(FAILED, f"the flake was not written: {error}") from None
 
 
-def _ask_disks(settings: Settings, nodes: Sequence[str], questions: Questions) -> dict[str, list[str]]:
+def _ask_disks(
+    settings: Settings, inventory: Inventory, nodes: Sequence[str], questions: Questions
+) -> dict[str, list[str]]:
     chosen = {}
-    for node, found in (run_async(_candidates(settings, nodes)) if nodes else {}).items():
+    for node, found in (run_async(_candidates(settings, inventory, nodes)) if nodes else {}).items():
         if isinstance(found, str):
             note(clean(f"{node}: {found}"))
             continue
@@ -103,7 +105,9 @@ def _ask_disks(settings: Settings, nodes: Sequence[str], questions: Questions) -
     return chosen
 
 
-async def _candidates(settings: Settings, nodes: Sequence[str]) -> dict[str, list[Candidate] | str]:
+async def _candidates(
+    settings: Settings, inventory: Inventory, nodes: Sequence[str]
+) -> dict[str, list[Candidate] | str]:
     """Return each node's disks, or why they are not known."""
     line, turns = LiveLine(), asyncio.Semaphore(16)
     async with engine(settings, notices=False) as client:
@@ -114,6 +118,8 @@ async def _candidates(settings: Settings, nodes: Sequence[str]) -> dict[str, lis
                     shell = expect(await client.ask(wire.AskShell(node)), wire.Shell)
                     return await read_candidates(shell.argv) or "it has no disk that a system fits on"
             except (EngineError, DisksError) as error:
+                if inventory.is_ssh_only(node):
+                    return f"its disks cannot be read: {error}. Check `plasmatui ssh {node}`, or name them with --disk"
                 return f"its disks cannot be read: {error}. Boot the installer first: plasmatui boot {node}"
 
         try:

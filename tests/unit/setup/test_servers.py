@@ -1,8 +1,10 @@
 """`setup` with servers that have only SSH. Its `ssh` runs each command here, beside stand-ins of the server's tools."""
 
+import contextlib
 import json
 import os
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -10,6 +12,7 @@ from plasmatui.certs.sshkeys import login_keys
 from plasmatui.flake.ignored_keys import KEYS
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
+from plasmatui.model import wire
 from plasmatui.setup import services
 from plasmatui.setup.missing import find_missing
 from plasmatui.setup.servers import Destination, read_destinations
@@ -110,6 +113,15 @@ def test_script_chooses_no_disks_that_are_not_a_mirror_already(host, server):
     server("lsblk", f"echo '{json.dumps({'blockdevices': [disk('sda'), disk('sdb', 'data')]})}'")
     assert host.setup(*SERVER) == 0, host.output
     assert load(host.inventory).nodes["node01"].disks == ()
+
+
+def test_server_whose_disks_cannot_be_read_is_not_told_to_boot_an_installer(host, server, monkeypatch):
+    client = Mock(ask=AsyncMock(return_value=wire.Shell(("false",))))
+    monkeypatch.setattr("plasmatui.cli.setup.flake.engine", lambda *_, **__: contextlib.nullcontext(client))
+    server("lsblk", f"echo '{json.dumps({'blockdevices': [disk('sda'), disk('sdb', 'data')]})}'")
+    assert host.setup(*SERVER) == 0, host.output
+    host.setup("flake", "--yes")
+    assert ("name them with --disk" in " ".join(host.output.split()), "plasmatui boot" in host.output) == (True, False)
 
 
 def test_arm_server_gets_a_profile_with_its_architecture(host, server):
