@@ -11,7 +11,7 @@ from plasmatui.inventory.inventory import BmcEntry, PowerCommands
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
-from plasmatui.model.power_report import ChassisFlag, PowerReport
+from plasmatui.model.power_report import ChassisFlag, PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 
 OnFlags = Callable[[str, dict[ChassisFlag, bool]], None]
@@ -166,6 +166,9 @@ class Controller(Protocol):
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
         """Return what the BMC keeps about the power. `gives_way`: in the fleet, any other call to this BMC cancels
         the calling task, so that it need not wait."""
+
+    async def restore_policy(self) -> RestorePolicy | None:
+        """Return the power restore policy, or None if the BMC does not report it."""
 
     async def identity(self, *, full: bool = False) -> Identity:
         """Return which machine the BMC belongs to, by at most one request. `full`: add serial number and model, even

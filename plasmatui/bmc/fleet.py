@@ -18,11 +18,13 @@ from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.event import Event
 from plasmatui.model.node import BmcState
+from plasmatui.model.power_report import RestorePolicy
 from plasmatui.model.words import BmcStatus, Power, PowerAction
 
 log = logging.getLogger(__name__)
 
-Answer = Bios | Power | BootDevice | tuple[SensorReading, ...] | tuple[SelEntry, ...] | tuple[FruField, ...] | None
+_Listing = tuple[SensorReading, ...] | tuple[SelEntry, ...] | tuple[FruField, ...]
+Answer = Bios | Power | BootDevice | RestorePolicy | _Listing | None
 
 MANY: Final = 250
 """Number of BMCs up to which each is polled at the configured interval. With twice as many, the interval doubles."""
@@ -141,7 +143,8 @@ class Fleet:
 
     async def query(self, node: str, what: str) -> Answer:
         """Query the BMC now: "power", "bootdev", "sensors", "sel", "inventory", "bios", "firmware" (the same
-        with all versions), or "refresh", which returns the power and also retries a BMC that refused the login.
+        with all versions), "restore-policy", or "refresh", which returns the power and also retries a BMC that refused
+        the login.
 
         Raises:
             BmcError: as the controller; at once while the BMC is known not to work.
@@ -155,6 +158,7 @@ class Fleet:
             "sensors": controller.sensors,
             "background-sensors": controller.background_sensors,
             "sel": controller.sel,
+            "restore-policy": controller.restore_policy,
             "inventory": controller.inventory,
             "bios": controller.bios,
             "firmware": lambda: controller.bios(versions=True),

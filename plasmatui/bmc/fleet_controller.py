@@ -15,7 +15,7 @@ from plasmatui.bmc.member import REFUSED, Clock, Member
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
-from plasmatui.model.power_report import PowerReport
+from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 
 T = TypeVar("T")
@@ -148,6 +148,9 @@ class FleetController:
         finally:
             if member.background is task:
                 member.background = None
+
+    async def restore_policy(self) -> RestorePolicy | None:
+        return await self._reading(self._controller.restore_policy)
 
     async def identity(self, *, full: bool = False) -> Identity:
         self._begin()

@@ -19,7 +19,7 @@ from plasmatui.inventory.inventory import PowerCommands
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
-from plasmatui.model.power_report import PowerReport
+from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
 
@@ -110,6 +110,9 @@ class ProgramPower:
 
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
         return await self._other("nothing says why it is off").power_report()
+
+    async def restore_policy(self) -> RestorePolicy | None:
+        return await self._other("nothing reports its power restore policy").restore_policy()
 
     async def identity(self, *, full: bool = False) -> Identity:
         if self._bmc is None and self._commands.uuid:

@@ -11,7 +11,7 @@ from plasmatui.bmc.controller import Console, Controller
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
-from plasmatui.model.power_report import PowerReport
+from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 
 IDLE: Final = 3.0
@@ -106,6 +106,10 @@ class ShortSession:
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
         async with self._use() as bmc:
             return await bmc.power_report()
+
+    async def restore_policy(self) -> RestorePolicy | None:
+        async with self._use() as bmc:
+            return await bmc.restore_policy()
 
     async def identity(self, *, full: bool = False) -> Identity:
         async with self._use() as bmc:

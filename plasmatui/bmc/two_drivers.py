@@ -11,7 +11,7 @@ from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller, P
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
-from plasmatui.model.power_report import PowerReport
+from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 
 T = TypeVar("T")
@@ -133,6 +133,9 @@ class TwoDrivers:
 
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
         return await (await self._serving()).power_report()
+
+    async def restore_policy(self) -> RestorePolicy | None:
+        return await self._ask(lambda bmc: bmc.restore_policy())
 
     async def identity(self, *, full: bool = False) -> Identity:
         return await (await self._serving()).identity(full=full)

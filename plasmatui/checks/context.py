@@ -90,7 +90,7 @@ class Context:
     def running(self) -> tuple[str, ...]:
         """Return the nodes whose system should answer: those that are neither known to be off, nor wait in an
         installer. The power of a node without a BMC is never known."""
-        return tuple(node.name for node in self.nodes if self._runs(node))
+        return tuple(node.name for node in self.nodes if self.runs(node.name))
 
     def installed(self, node: str) -> bool:
         """Whether the node is known to have an installed system."""
@@ -101,8 +101,9 @@ class Context:
         state = self.states.get(node)
         return state is not None and state.lifecycle in _RUNS
 
-    def _runs(self, node: Node) -> bool:
-        state = self.states.get(node.name)
+    def runs(self, node: str) -> bool:
+        """Whether the node is among those of `running`."""
+        state = self.states.get(node)
         if state is None or state.power.value is Power.OFF:
             return False
-        return not state.runs_installer or self.was_put_into_service(node.name)
+        return not state.runs_installer or self.was_put_into_service(node)

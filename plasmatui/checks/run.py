@@ -12,6 +12,7 @@ from plasmatui.checks import (
     bmcs,
     certificates,
     cluster,
+    coming_back,
     host,
     http,
     identity,
@@ -25,8 +26,8 @@ from plasmatui.checks import (
     watching,
 )
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import UNKNOWN, Found
-from plasmatui.model.checks import CHECKS, ON_REQUEST, Check, CheckAnswer
+from plasmatui.checks.found import UNKNOWN, WARNING, Found
+from plasmatui.model.checks import CHECKS, INFORMATIVE, ON_REQUEST, Check, CheckAnswer
 from plasmatui.text import clean_line
 
 log = logging.getLogger(__name__)
@@ -69,6 +70,9 @@ WORK: Final[dict[str, Callable[[Context], Awaitable[Found]]]] = {
     "node-load": usage.load,
     "node-health": watching.machines,
     "node-watched": watching.watched,
+    "after-panic": coming_back.after_panic,
+    "after-hang": coming_back.after_hang,
+    "after-power-cut": coming_back.after_power_cut,
     "dns-forward": names.forward,
     "dns-reverse": names.reverse,
     "cluster-ca": certificates.authority,
@@ -125,12 +129,13 @@ async def run(context: Context, only: Collection[str], tell: Callable[[CheckAnsw
 
 async def _found(context: Context, check: Check) -> Found:
     limit = LIMITS.get(check.id, LIMIT)
+    unanswered = WARNING if check in INFORMATIVE else UNKNOWN
     try:
         async with asyncio.timeout(limit):
             found = await WORK[check.id](context)
     except TimeoutError:
-        return Found(UNKNOWN, f"it did not finish within {limit:g} s", f"plasmatui check --online --only {check.id}")
+        return Found(unanswered, f"it did not finish within {limit:g} s", f"plasmatui check --online --only {check.id}")
     except Exception as error:
         log.exception("check %s failed", check.id)
-        return Found(UNKNOWN, f"this check failed ({type(error).__name__}); the engine's log has the details")
-    return Found(found.state, clean_line(found.reason, 1000), clean_line(found.fix, 400), found.nodes)
+        return Found(unanswered, f"this check failed ({type(error).__name__}); the engine's log has the details")
+    return Found(found.state, clean_line(found.reason, 1000), clean_line(found.fix, 1000), found.nodes)

@@ -228,7 +228,7 @@ def _no_bmc(node: str) -> wire.Problem:
 def _answer(node: str, what: str, answer: Answer) -> wire.NodeAnswer:
     """Convert a BMC answer to the wire format, in the field of its kind."""
     field = {"bootdev": "boot", "refresh": "power", "firmware": "bios", "background-sensors": "sensors"}
-    return msgspec.structs.replace(wire.NodeAnswer(node), **{field.get(what, what): answer})
+    return msgspec.structs.replace(wire.NodeAnswer(node), **{field.get(what, what.replace("-", "_")): answer})
 
 
 def _targets(inventory: Inventory) -> dict[str, BmcTarget]:

@@ -12,6 +12,7 @@ from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSys
 from plasmatui.model.node import ConsoleState, Node, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, OperationSummary, Plan
 from plasmatui.model.past import Past
+from plasmatui.model.power_report import RestorePolicy
 from plasmatui.model.pxe import ImageProgress, ImageVerified, PxeReply
 from plasmatui.model.requests import PlanOrder
 from plasmatui.model.system import Generation
@@ -46,6 +47,7 @@ class NodeAnswer(msgspec.Struct, frozen=True, tag="node-answer"):
     generations: tuple[Generation, ...] | None = None
     bios: Bios | None = None
     other_generations: tuple[Generation, ...] = ()  # of other profiles than the system's, whose numbers start again
+    restore_policy: RestorePolicy | None = None
 
 
 class ClientInfo(msgspec.Struct, frozen=True):

@@ -104,6 +104,15 @@ DHCP_SERVERS: Final = Check("dhcp-servers", "PXE server", "only one DHCP server 
 _PXE, _BMC, _SSH, _DNS = "PXE server", "BMCs", "Nodes over SSH", "Names"
 _CERTIFICATES, _CLUSTER, _HERE = "Certificates and secrets", "Cluster", "This host"
 
+_RESTARTS: Final = "Automatic restarts"
+
+INFORMATIVE: Final = (
+    Check("after-panic", _RESTARTS, "every node comes back alone after a kernel panic"),
+    Check("after-hang", _RESTARTS, "every node comes back alone after a hang"),
+    Check("after-power-cut", _RESTARTS, "every node comes back alone after a power cut"),
+)
+"""These end with a warning at worst, also without an answer, so they never change the exit code."""
+
 CHECKS: Final = (
     Check("tftp-loaders", _PXE, "every configured boot loader is served over TFTP, complete"),
     Check("loader-architecture", _PXE, "every boot loader fits the architecture of its machines"),
@@ -137,6 +146,7 @@ CHECKS: Final = (
     Check("node-load", _SSH, "the nodes have CPU, memory and disk to spare"),
     Check("node-health", _SSH, "no node has a fault of its power, hardware or system"),
     Check("node-watched", _SSH, "the engine can monitor each node that runs"),
+    *INFORMATIVE,
     Check("dns-forward", _DNS, "every node's name resolves to its production address"),
     Check("dns-reverse", _DNS, "every production address resolves to its node's name"),
     Check("cluster-ca", _CERTIFICATES, "the cluster's CA certificate exists, is a CA's, and does not expire soon"),

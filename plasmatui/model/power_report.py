@@ -35,6 +35,14 @@ class PowerEvent(StrEnum):
     WATCHDOG = "watchdog"
 
 
+class RestorePolicy(StrEnum):
+    """What a machine does when its mains power returns, in ipmitool's words."""
+
+    ALWAYS_OFF = "always-off"
+    PREVIOUS = "previous"
+    ALWAYS_ON = "always-on"
+
+
 class PowerRecord(msgspec.Struct, frozen=True):
     """`stamp`: seconds on the BMC's clock, which may be wrong or count from the BMC's start. None if it has none."""
 

@@ -121,6 +121,9 @@ class FakeMachine:
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
         return PowerReport()
 
+    async def restore_policy(self) -> None:
+        return None
+
     async def identify(self, seconds: int) -> None:
         await self._call(f"identify {seconds}", order=True)
 

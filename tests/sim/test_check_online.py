@@ -25,6 +25,7 @@ PROFILES = ("control-plane", "worker")
 NEED_REDFISH = {"bios-needs", "bios-profile", "hardware-minimum"}
 NOT_SIMULATED = {"tftp-loaders", "loader-architecture", "dhcp-port", "boot-service", "assets-served", "space-assets"}
 NOT_SIMULATED |= {"node-reach"}  # its nodes open no connections
+UNARMED = {"after-hang"}  # no simulated watchdog runs
 HOST = {"space-assets"}
 """Skipped where this host has no directory of images, which it may have of its own."""
 
@@ -104,7 +105,9 @@ def test_a_simulated_rack_passes_as_it_is() -> None:
         done = check(made, "--json")
         found = results(done)
         odd = {name: (each["state"], each["reason"]) for name, each in found.items() if each["state"] != "ok"}
-        assert set(odd) - NEED_REDFISH - {"log-recent", "space-store", "space-journal", *NOT_SIMULATED} == set(), odd
+        assert (
+            set(odd) - NEED_REDFISH - UNARMED - {"log-recent", "space-store", "space-journal", *NOT_SIMULATED} == set()
+        ), odd
         assert {name for name, (state, _) in odd.items() if state == "skipped"} >= NOT_SIMULATED - HOST, odd
         assert done.code == 0
         for name, what in (("tftp-loaders", "TFTP"), ("loader-architecture", "TFTP"), ("dhcp-port", "DHCP")):
@@ -113,6 +116,13 @@ def test_a_simulated_rack_passes_as_it_is() -> None:
         made.rack.fault("node02", "kernel-missing")
         told = results(check(made, "--only", "http-kernel", "--json"))["http-kernel"]
         assert (told["state"], "HTTP 404" in told["reason"]) == ("failed", True), told
+
+        assert found["after-hang"]["reason"] == "node[01-03]: no (its watchdog is not armed)"
+        assert "systemd.settings.Manager.RuntimeWatchdogSec" in found["after-hang"]["fix"]
+        made.rack.fault("node02", "stays-off")
+        done = check(made, "--only", "after-power-cut", "--json")
+        reason = "node02: no (its power restore policy is always-off); node[01,03]: yes"
+        assert (done.code, results(done)["after-power-cut"]["reason"]) == (0, reason)
 
 
 @privileged
@@ -127,6 +137,7 @@ def test_a_healthy_rack_passes(rack: tuple[Site, PxeServer]) -> None:
     assert (
         set(odd)
         - NEED_REDFISH
+        - UNARMED
         - {"log-recent", "boot-service", "space-store", "space-assets", "space-journal", "node-reach"}
         == set()
     ), odd

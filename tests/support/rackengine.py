@@ -26,7 +26,7 @@ from msgspec.structs import replace
 from plasmatui.base.files import write_atomic
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, target_of
 from plasmatui.bmc.ipmi import sockets
-from plasmatui.bmc.ipmi.power_report import flags_of, report_of
+from plasmatui.bmc.ipmi.power_report import flags_of, policy_of, report_of
 from plasmatui.engine.devices import Devices
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.process import make_directories
@@ -40,7 +40,7 @@ from plasmatui.model.event import BmcChanged, ConsoleChanged, Event, Payload, Po
 from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
-from plasmatui.model.power_report import PowerReport
+from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction
 from plasmatui.nix import evaluation, job, programs, turns
 from plasmatui.operations.install import flake, nix_calls, system_copy
@@ -111,6 +111,10 @@ class Bmc:
         await self._answer()
         machine = self._machine
         return report_of(chassis_status(machine), [record for _, record in machine.sel.records()], machine.sel.time)
+
+    async def restore_policy(self) -> RestorePolicy | None:
+        await self._answer()
+        return policy_of(chassis_status(self._machine))
 
     async def restart(self) -> None:
         await self._answer()

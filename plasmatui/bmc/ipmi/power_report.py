@@ -11,7 +11,7 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.power_events import power_event
-from plasmatui.model.power_report import ChassisFlag, PowerRecord, PowerReport
+from plasmatui.model.power_report import ChassisFlag, PowerRecord, PowerReport, RestorePolicy
 
 MOST_RECORDS: Final = 4096
 
@@ -29,6 +29,7 @@ _FLAGS: Final = {
     ChassisFlag.COOLING_FAULT: (2, 0x08),
 }
 _RESTORE_POLICY: Final = 0x60
+_POLICIES: Final = {0x00: RestorePolicy.ALWAYS_OFF, 0x20: RestorePolicy.PREVIOUS, 0x40: RestorePolicy.ALWAYS_ON}
 
 _GET_ENTRY, _GET_TIME = 0x43, 0x48
 _FIRST, _LAST = 0x0000, 0xFFFF
@@ -46,8 +47,12 @@ def flags_of(status: bytes) -> dict[ChassisFlag, bool]:
     return {flag: bool(status[byte] & bit) for flag, (byte, bit) in _FLAGS.items() if byte < len(status)}
 
 
+def policy_of(status: bytes) -> RestorePolicy | None:
+    return _POLICIES.get(status[0] & _RESTORE_POLICY)
+
+
 def report_of(status: bytes, records: Iterable[bytes], clock: float | None) -> PowerReport:
-    stays_off = not status[0] & _RESTORE_POLICY
+    stays_off = policy_of(status) is RestorePolicy.ALWAYS_OFF
     return PowerReport(flags_of(status), stays_off, tuple(filter(None, map(_power_record, records))), clock)
 
 

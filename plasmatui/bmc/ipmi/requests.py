@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.bmc.controller import BmcError, BmcTarget, OnFlags
 from plasmatui.bmc.credentials import password_of, secret_of
 from plasmatui.bmc.ipmi.bootdev import BootOptions
-from plasmatui.bmc.ipmi.power_report import EventLog, flags_of, report_of
+from plasmatui.bmc.ipmi.power_report import EventLog, flags_of, policy_of, report_of
 from plasmatui.bmc.ipmi.rmcp import (
     APP,
     CHASSIS,
@@ -31,7 +31,7 @@ from plasmatui.bmc.powering import off_and_on
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
-from plasmatui.model.power_report import PowerReport
+from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 from plasmatui.model.words import Power, PowerAction
 
@@ -236,6 +236,9 @@ class IpmiRequests(ABC):
 
     async def _ask_log(self, command: int, data: bytes) -> bytes:
         return self.checked(await self.command(_STORAGE, command, data), _STORAGE, command, "event log")
+
+    async def restore_policy(self) -> RestorePolicy | None:
+        return policy_of(await self._status())
 
     async def identity(self, *, full: bool = False) -> Identity:
         """Read the system GUID (IPMI 2.0, section 22.14). The one in the login is not used: virtual BMCs invent it at

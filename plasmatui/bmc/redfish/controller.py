@@ -28,7 +28,7 @@ from plasmatui.bmc.retries import attempt_timeout, relogin_pause
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
-from plasmatui.model.power_report import PowerReport
+from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.quirks import NO_BOOT_OVERRIDE, USB_CD
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
@@ -318,6 +318,9 @@ class RedfishController:
 
     async def power_report(self, *, gives_way: bool = False) -> PowerReport:
         return await self._run("event log", lambda: self._read(power_report.read), slow=True)
+
+    async def restore_policy(self) -> RestorePolicy | None:
+        return await self._run("restore policy", lambda: self._read(power_report.restore_policy), slow=True)
 
     async def identity(self, *, full: bool = False) -> Identity:
         system = self._known

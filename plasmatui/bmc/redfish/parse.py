@@ -20,7 +20,7 @@ import msgspec
 from plasmatui.bmc.readings import empty_bay
 from plasmatui.bmc.redfish import ipmi_events
 from plasmatui.model.bmc import FruField, SelEntry, SensorReading
-from plasmatui.model.power_report import ChassisFlag
+from plasmatui.model.power_report import ChassisFlag, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
 
@@ -158,6 +158,14 @@ def _message(info: Json) -> str:
     return f"{name}: {', '.join(about[:4])}" if name and about else text(info, "MessageId")
 
 
+# From DMTF's ComputerSystem, the schemas HpeComputerSystemExt and LenovoPower, and the BIOS of Dell and Supermicro.
+_RESTORE_WORDS: Final = {
+    RestorePolicy.ALWAYS_OFF: ("AlwaysOff", "RemainOff", "Off", "Stay Off"),
+    RestorePolicy.PREVIOUS: ("LastState", "Restore", "Last", "Last State"),
+    RestorePolicy.ALWAYS_ON: ("AlwaysOn", "PowerOn", "On", "Power On"),
+}
+
+
 @dataclass(frozen=True)
 class System:
     """The parts of a ComputerSystem that the driver needs, from one read.
@@ -194,7 +202,8 @@ class System:
     storage: str = ""
     simple_storage: str = ""
     smart_storage: str = ""
-    stays_off: bool = False
+    restore_policy: RestorePolicy | None = None
+    bios: str = ""
 
 
 def system(path: str, match: str, body: Json) -> System:
@@ -231,8 +240,17 @@ def system(path: str, match: str, body: Json) -> System:
         simple_storage=link(body, "SimpleStorage"),
         smart_storage=link(body, "Oem", "Hpe", "Links", "SmartStorage")
         or link(body, "Oem", "Hp", "Links", "SmartStorage"),
-        stays_off=text(body, "PowerRestorePolicy") == "AlwaysOff",
+        restore_policy=restore_policy(
+            text(body, "PowerRestorePolicy")
+            or text(body, "Oem", "Hpe", "PowerAutoOn")
+            or text(body, "Oem", "Hp", "PowerAutoOn")
+        ),
+        bios=link(body, "Bios"),
     )
+
+
+def restore_policy(word: str) -> RestorePolicy | None:
+    return next((policy for policy, words in _RESTORE_WORDS.items() if word in words), None)
 
 
 def chassis_flags(chassis: Json) -> dict[ChassisFlag, bool]:

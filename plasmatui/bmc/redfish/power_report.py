@@ -1,4 +1,4 @@
-"""Reads the intrusion sensor, the event log and the BMC's clock for a `PowerReport`."""
+"""Reads the intrusion sensor, the event log and the BMC's clock for a `PowerReport`, and the power restore policy."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from plasmatui.bmc.redfish import ipmi_events, logs, parse, readings
 from plasmatui.bmc.redfish.http import RedfishHttp
 from plasmatui.bmc.redfish.parse import Json
 from plasmatui.bmc.redfish.walk import resource
-from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
+from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport, RestorePolicy
 
 _EVENT_DATA: Final = re.compile(r"0[xX](?P<type>[0-9A-Fa-f]{2})?[0-9A-Fa-f](?P<offset>[0-9A-Fa-f])[0-9A-Fa-f]{4}")
 """IPMI's three bytes of event data, perhaps after the byte with direction and type (DSP0268, LogEntry.MessageId)."""
+
+_RESTORE_SETTING: Final = re.compile(r"AcPwrRcvry|RestoreonACPowerLoss(?:[_#][0-9A-F]{4})?")
 
 _TOO_HOT: Final = ("Upper Critical - going high", "Upper Non-recoverable - going high")
 
@@ -49,7 +51,19 @@ async def read(http: RedfishHttp, system: parse.System) -> PowerReport:
     records = tuple(PowerRecord(event, each.entry.time) for each in entries if (event := event_of(each.body)))
     manager = await resource(http, system.managers[0]) if system.managers else {}
     clock = parse.when(parse.text(manager, "DateTime"))
-    return PowerReport(parse.chassis_flags(chassis), system.stays_off, records, clock)
+    stays_off = system.restore_policy is RestorePolicy.ALWAYS_OFF
+    return PowerReport(parse.chassis_flags(chassis), stays_off, records, clock)
+
+
+async def restore_policy(http: RedfishHttp, system: parse.System) -> RestorePolicy | None:
+    """Where the system lacks the policy, Dell and Supermicro have it in the BIOS, and Lenovo in the chassis."""
+    if system.restore_policy is not None:
+        return system.restore_policy
+    settings = parse.part(await resource(http, system.bios), "Attributes")
+    if name := next(filter(_RESTORE_SETTING.fullmatch, settings), ""):
+        return parse.restore_policy(parse.text(settings, name))
+    power = await resource(http, parse.link(await readings.own_chassis(http, system), "Power"))
+    return parse.restore_policy(parse.text(power, "Oem", "Lenovo", "PowerRestorePolicy"))
 
 
 def event_of(entry: Json) -> PowerEvent | None:

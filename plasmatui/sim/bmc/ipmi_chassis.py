@@ -37,7 +37,7 @@ def chassis_status(machine: Machine) -> bytes:
     in bits 5:4 (section 28.2)."""
     light = machine.identify
     state = 2 if math.isinf(light) else 1 if light else 0
-    policy = 0 if "stays-off" in machine.faults else 0x40
+    policy = 0 if "stays-off" in machine.faults else 0x20
     last_event = 0x10 if machine.powered else int(machine.has_lost_mains)
     intrusion = "lid-open" in machine.faults
     return bytes([policy | machine.powered, last_event, 0x40 | state << 4 | intrusion, 0])

@@ -113,6 +113,7 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
         yield DATA.target, File(DIRECTORY)
         if "unlocked-by-hand" in host.faults:
             yield VAULT.target, File(DIRECTORY)
+        yield from _self_restart()
     if host.system is not None and "other-linux" in host.faults:
         yield "/etc/debian_version", _text("13.1\n")
         return
@@ -127,6 +128,13 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
         for build in host.target.values():
             for path, file in _build(build).items():
                 yield f"/mnt{path}", file
+
+
+def _self_restart() -> Iterator[tuple[str, File]]:
+    """A simulated machine that hangs stays so. It has the watchdog of Intel's chipsets, which nothing arms."""
+    yield "/proc/sys/kernel/panic", _text("10\n")
+    for name, value in {"dev": "247:0", "identity": "iTCO_wdt", "state": "inactive"}.items():
+        yield f"/sys/class/watchdog/watchdog0/{name}", _text(f"{value}\n")
 
 
 def _mdstat(host: Host) -> str:

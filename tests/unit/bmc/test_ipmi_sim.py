@@ -12,6 +12,7 @@ from plasmatui.bmc.ipmi.controller import IpmiController
 from plasmatui.bmc.ipmi.pyghmi_driver import PyghmiController
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device
+from plasmatui.model.power_report import RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 from tests.lab.ipmi_sim_rig import BOOT_LINES, PASSWORD, USER, ipmi_sim_rig
 from tests.unit.bmc.conftest import until
@@ -43,6 +44,7 @@ async def test_a_bmc_that_we_did_not_write(tmp_path: Path, driver) -> None:
         assert node.boot == "pxe"
         assert await bmc.boot_device() is None  # this one cannot tell
 
+        assert await bmc.restore_policy() is RestorePolicy.ALWAYS_OFF  # it has no other
         assert await bmc.sensors() == ()
         assert [entry.severity for entry in await bmc.sel()] == ["critical"]
         assert "SN00001" in [field.value for field in await bmc.inventory()]

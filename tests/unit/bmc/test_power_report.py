@@ -3,7 +3,7 @@
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.ipmi.power_report import EventLog, report_of
+from plasmatui.bmc.ipmi.power_report import EventLog, policy_of, report_of
 from plasmatui.bmc.redfish.power_report import event_of
 from plasmatui.model.power_report import ChassisFlag, PowerEvent, PowerRecord
 from plasmatui.sim.bmc.sel import Event, Sel
@@ -37,6 +37,11 @@ def test_redfish_entries(sensor_type, code, message_id, message, event):
     assert (
         event_of({"SensorType": sensor_type, "EntryCode": code, "MessageId": message_id, "Message": message}) is event
     )
+
+
+def test_restore_policy_of_ipmi():
+    policies = [policy_of(bytes([first])) for first in (0x01, 0x21, 0x5F, 0x60)]
+    assert policies == ["always-off", "previous", "always-on", None]
 
 
 def test_only_whole_system_events_count():

@@ -42,6 +42,28 @@ async def test_a_refusal_of_the_state_that_the_machine_has_is_no_failure_and_a_r
     assert len(stub.seen("POST", RESET)) == 2
 
 
+@pytest.mark.parametrize(
+    ("system", "bios", "power", "policy"),
+    [
+        ({"PowerRestorePolicy": "LastState"}, {"AcPwrRcvry": "Off"}, {}, "previous"),
+        ({"Oem": {"Hpe": {"PowerAutoOn": "RemainOff"}}}, {}, {}, "always-off"),
+        ({"Oem": {"Hp": {"PowerAutoOn": "PowerOn"}}}, {}, {}, "always-on"),
+        ({}, {"AcPwrRcvryDelay": "Immediate", "AcPwrRcvry": "Last"}, {}, "previous"),
+        ({}, {"RestoreonACPowerLoss_0035": "Stay Off"}, {}, "always-off"),
+        ({}, {}, {"PowerRestorePolicy": "Restore"}, "previous"),
+        ({}, {}, {"PowerRestorePolicy": "Unknown"}, None),
+        ({"PowerRestorePolicy": 7}, {}, {}, None),
+    ],
+)
+async def test_restore_policy_is_found_where_the_vendor_has_it(stub, make, system, bios, power, policy):
+    chassis = "/redfish/v1/Chassis/1"
+    stub.system.update(system, Bios=link(BIOS), Links={"Chassis": [link(chassis)]})
+    stub.resources[BIOS] = {"Attributes": bios}
+    stub.resources[chassis] = {"Power": link(f"{chassis}/Power")}
+    stub.resources[f"{chassis}/Power"] = {"Oem": {"Lenovo": power}}
+    assert await make().restore_policy() == policy
+
+
 @pytest.mark.parametrize("key", ["MessageId", "MessageID"])
 def test_extended_info_may_be_one_object(key):
     body = {"error": {"code": "Base.1.0.GeneralError", "@Message.ExtendedInfo": {key: "iLO.0.9.X", "Message": "Why"}}}

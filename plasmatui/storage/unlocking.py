@@ -1,0 +1,82 @@
+"""Ask a node whether its next boot opens the encrypted volumes that it uses now, without a person.
+
+Sources: crypttab(5), cryptsetup-luksDump(8), systemd-cryptenroll(1), and zfsprops(7).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from enum import Enum, auto
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.storage.mount_origin import CRYPTTAB_ARGV, parse_crypttab
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+DEVICES_ARGV: Final = ("lsblk", "--json", "--list", "--paths", "--output", "NAME,TYPE,FSTYPE,PKNAME")
+ZFS_KEYS_ARGV: Final = ("zfs", "list", "-H", "-o", "keystatus,keylocation")
+DUMP_ARGV: Final = ("cryptsetup", "luksDump", "--")
+
+_AUTOMATIC_TOKEN: Final = re.compile(r"^\s+\d+: (?:systemd-tpm2|clevis)$", re.MULTILINE)
+_WITH_PIN: Final = re.compile(r"^\s+tpm2-pin:\s+true$", re.MULTILINE)
+
+
+class Unlocking(Enum):
+    """How the volumes of a node are opened. The first that applies to any of them counts."""
+
+    LUKS_PASSPHRASE = auto()
+    ZFS_PASSPHRASE = auto()
+    NOT_KNOWN = auto()
+    AUTOMATIC = auto()
+    """Also if nothing is encrypted."""
+
+
+class _Device(msgspec.Struct, frozen=True):
+    name: str
+    type: str
+    fstype: str | None = None
+    pkname: str | None = None
+
+
+class _Listing(msgspec.Struct, frozen=True):
+    blockdevices: tuple[_Device, ...]
+
+
+async def ask_unlocking(host: Host, in_initrd: Mapping[str, bool]) -> Unlocking:
+    """Raises `CommandError`.
+
+    Args:
+        in_initrd: as from `parse_crypttab`, for devices that NixOS opens in its initrd, which a node does not list.
+    """
+    listed, crypttab, zfs = await ask_apart(host, (DEVICES_ARGV, CRYPTTAB_ARGV, ZFS_KEYS_ARGV))
+    try:
+        devices = msgspec.json.decode(output_of(listed), type=_Listing).blockdevices
+    except (msgspec.DecodeError, RecursionError):
+        return Unlocking.NOT_KNOWN
+    has_key = {**in_initrd, **parse_crypttab(output_of(crypttab))}
+    luks = {device.name for device in devices if device.fstype == "crypto_LUKS"}
+    found = {Unlocking.AUTOMATIC}
+    without_key = []
+    for device in devices:
+        has_random_key = device.fstype == "swap" and device.pkname not in luks
+        if device.type == "crypt" and not has_random_key and not has_key.get(device.name):
+            without_key.append(device)
+    questions = [(*DUMP_ARGV, device.pkname or "") for device in without_key]
+    dumps = await ask_apart(host, questions) if questions else []
+    for device, dump in zip(without_key, dumps, strict=True):
+        header = output_of(dump)
+        if _AUTOMATIC_TOKEN.search(header) and not _WITH_PIN.search(header):
+            continue
+        # Ceph and Kubernetes open volumes with keys of their own, and list them nowhere.
+        is_asked_for = bool(header) and device.name in has_key
+        found.add(Unlocking.LUKS_PASSPHRASE if is_asked_for else Unlocking.NOT_KNOWN)
+    if zfs is None:
+        found.add(Unlocking.NOT_KNOWN)
+    elif "available\tprompt" in output_of(zfs).splitlines():
+        found.add(Unlocking.ZFS_PASSPHRASE)
+    return next(each for each in Unlocking if each in found)

@@ -1,0 +1,150 @@
+"""Whether a node comes back alone, from what its programs print."""
+
+import asyncio
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.checks import coming_back, run
+from plasmatui.checks.coming_back import Answer, System, Verdict, judge_hang, judge_panic, summary
+from plasmatui.cli.site.online import exit_code
+from plasmatui.model.command import Completed
+from plasmatui.remote.self_restart import parse_self_restart
+from plasmatui.storage import unlocking
+from plasmatui.storage.unlocking import Unlocking, ask_unlocking
+
+YES, NO, NOT_KNOWN = Answer.YES, Answer.NO, Answer.NOT_KNOWN
+CRASH_KERNEL = "/sys/kernel/kexec_crash_loaded:1\n"
+IPMI = "/sys/module/ipmi_watchdog/initstate:live\n"
+
+
+def watchdog(number=0, **attributes):
+    files = {"dev": f"247:{number}", **attributes}
+    return "".join(f"/sys/class/watchdog/watchdog{number}/{name}:{value}\n" for name, value in files.items())
+
+
+def system(panic, more="", *, is_nixos=True):
+    return System(parse_self_restart(f"/proc/sys/kernel/panic:{panic}\n{more}"), Unlocking.AUTOMATIC, is_nixos)
+
+
+ARMED, IDLE = watchdog(state="active", identity="iTCO_wdt"), watchdog(state="inactive", identity="iTCO_wdt")
+
+
+@pytest.mark.parametrize(
+    ("panic", "more", "after_panic", "after_hang"),
+    [
+        (30, ARMED, YES, YES),
+        (-1, IDLE, YES, NO),
+        (0, ARMED, YES, YES),
+        (0, IDLE, NO, NO),
+        (0, "", NO, NO),
+        (0, watchdog(state="active", identity="Software Watchdog"), NO, NO),
+        (0, IDLE + watchdog(1, state="active"), YES, YES),
+        (30, watchdog(), YES, NOT_KNOWN),
+        (30, IDLE + IPMI, YES, NOT_KNOWN),
+        (0, IPMI, NOT_KNOWN, NOT_KNOWN),
+        (30, IDLE + CRASH_KERNEL, NOT_KNOWN, NO),
+    ],
+)
+def test_answers_of_the_kernel(panic, more, after_panic, after_hang):
+    verdicts = judge_panic(system(panic, more)), judge_hang(system(panic, more))
+    assert [each.answer for each in verdicts] == [after_panic, after_hang]
+    assert [bool(each.fix) for each in verdicts] == [each.answer is NO for each in verdicts]
+
+
+@pytest.mark.parametrize("output", ["", ARMED, "/proc/sys/kernel/panic:" + "9" * 5000])
+def test_no_answer_is_not_a_no(output):
+    assert parse_self_restart(output) is None
+
+
+def test_fix_fits_the_system_and_the_device():
+    small = watchdog(state="inactive", max_timeout=127)
+    assert 'RuntimeWatchdogSec = "300s";' in judge_hang(system(0, IDLE)).fix
+    assert "RuntimeWatchdogSec=127s" in judge_hang(system(0, small, is_nixos=False)).fix
+    assert "crash dump" in judge_hang(system(0, IDLE + CRASH_KERNEL)).fix
+    assert "sysctl" in judge_panic(system(0, is_nixos=False)).fix
+
+
+def test_equal_nodes_are_named_together_and_each_no_has_its_fix():
+    yes, unarmed, locked = Verdict(YES), Verdict(NO, "unarmed", "arm it"), Verdict(NO, "locked", "enrol it")
+    silent = Verdict(NOT_KNOWN, "silent")
+    found = summary(
+        {"n1": (yes, yes), "n2": (silent, yes), "n3": (unarmed, silent), "n4": (unarmed, yes), "n5": (unarmed, locked)}
+    )
+    assert found.reason == "n[3-4]: no (unarmed); n5: no (unarmed, and locked); n2: not known (silent); n1: yes"
+    assert found.fix == "n[3-5]: arm it; n5: enrol it"
+    assert (found.state, found.nodes) == ("warning", ("n3", "n4", "n5", "n2"))
+
+
+@pytest.mark.simulated_time
+async def test_check_that_gets_no_answer_leaves_the_exit_code(monkeypatch):
+    answers = []
+
+    async def tell(answer):
+        answers.append(answer)
+
+    context = SimpleNamespace(inventory=SimpleNamespace(nodes={}), close=lambda: asyncio.sleep(0))
+    monkeypatch.setitem(run.WORK, "after-hang", lambda _: asyncio.sleep(3600))
+    await run.run(context, ("after-hang",), tell)
+    assert "did not finish" in answers[0].reason
+    assert exit_code(answers) == 0
+
+
+# Lines of `cryptsetup luksDump`, with those of systemd's cryptsetup-token-systemd-tpm2.c.
+HEADER = "LUKS header information\nKeyslots:\n  0: luks2\nTokens:\n{}Digests:\n  0: pbkdf2\n"
+PLAIN = HEADER.format("")
+TPM = HEADER.format("  0: systemd-tpm2\n\ttpm2-pin:         false\n")
+
+
+@pytest.mark.parametrize(
+    ("name", "crypttab", "header", "expected"),
+    [
+        ("crypted", "", PLAIN, Unlocking.LUKS_PASSPHRASE),
+        ("crypted", "", TPM, Unlocking.AUTOMATIC),
+        ("crypted", "", TPM.replace("false", "true"), Unlocking.LUKS_PASSPHRASE),
+        ("crypted", "", "", Unlocking.NOT_KNOWN),
+        ("data", "data /dev/sda2 none luks", PLAIN, Unlocking.LUKS_PASSPHRASE),
+        ("data", "data /dev/sda2 none luks", HEADER.format("  0: clevis\n"), Unlocking.AUTOMATIC),
+        ("data", "data /dev/sda2 none luks", HEADER.format("  0: systemd-fido2\n"), Unlocking.LUKS_PASSPHRASE),
+        ("data", "data /dev/sda2 /etc/data.key", PLAIN, Unlocking.AUTOMATIC),
+        ("data", "data /dev/sda2 /etc/data.key\nusb /dev/sdx none noauto", PLAIN, Unlocking.AUTOMATIC),
+        ("ceph-osd", "", PLAIN, Unlocking.NOT_KNOWN),
+    ],
+)
+async def test_luks_volumes(monkeypatch, name, crypttab, header, expected):
+    devices = [
+        {"name": "/dev/sda2", "type": "part", "fstype": "crypto_LUKS", "pkname": "/dev/sda"},
+        {"name": f"/dev/mapper/{name}", "type": "crypt", "fstype": "ext4", "pkname": "/dev/sda2"},
+    ]
+    assert await unlocking_of(monkeypatch, devices, cat=crypttab, cryptsetup=header) is expected
+
+
+@pytest.mark.parametrize(
+    ("devices", "zfs", "expected"),
+    [
+        (
+            [{"name": "/dev/mapper/s", "type": "crypt", "fstype": "swap", "pkname": "/dev/sda3"}],
+            "",
+            Unlocking.AUTOMATIC,
+        ),
+        ([], "-\tnone\navailable\tprompt\n", Unlocking.ZFS_PASSPHRASE),
+        ([], "unavailable\tprompt\navailable\tfile:///key\n", Unlocking.AUTOMATIC),
+        ([], None, Unlocking.NOT_KNOWN),
+        (None, "", Unlocking.NOT_KNOWN),
+    ],
+)
+async def test_random_swap_zfs_and_missing_answers(monkeypatch, devices, zfs, expected):
+    assert await unlocking_of(monkeypatch, devices, zfs=zfs) is expected
+
+
+async def unlocking_of(monkeypatch, devices, **outputs):
+    """`outputs`: by program; None for one that hangs."""
+    outputs["lsblk"] = json.dumps({"blockdevices": devices})
+
+    async def ask_apart(_, programs):
+        texts = (outputs.get(program[0], "") for program in programs)
+        return [None if text is None else Completed(0, text.encode(), b"") for text in texts]
+
+    monkeypatch.setattr(unlocking, "ask_apart", ask_apart)
+    return await ask_unlocking(None, coming_back.LUKS_LAYOUT)
