@@ -1,4 +1,4 @@
-"""Which of IPMI's events say something about a machine's power (IPMI 2.0, tables 42-2 and 42-3)."""
+"""Which of IPMI's events say something about a machine's power or its crash (IPMI 2.0, tables 42-2 and 42-3)."""
 
 from __future__ import annotations
 
@@ -23,21 +23,29 @@ _TOO_HOT: Final = {
 # A power supply (type 08h) is missing on purpose. It logs a lost input or a failure also while the others carry on.
 _ASSERTED: Final = {
     (0x05, 0x00): PowerEvent.LID_OPENED,  # general chassis intrusion
+    (0x07, 0x00): PowerEvent.PROCESSOR_ERROR,  # IERR
     (0x07, 0x01): PowerEvent.OVERHEATED,  # processor: thermal trip
+    (0x07, 0x0B): PowerEvent.PROCESSOR_ERROR,  # uncorrectable machine check exception
     (0x09, 0x02): PowerEvent.POWER_FAULT,  # power unit: 240 VA power down
     (0x09, 0x03): PowerEvent.LID_OPENED,  # power unit: interlock power down
     (0x09, 0x04): PowerEvent.MAINS_LOST,  # power unit: AC lost
     (0x09, 0x05): PowerEvent.POWER_FAULT,  # power unit: soft power control failure
     (0x09, 0x06): PowerEvent.POWER_FAULT,  # power unit: failure
+    (0x0C, 0x01): PowerEvent.MEMORY_ERROR,  # uncorrectable ECC
     (0x0C, 0x0A): PowerEvent.OVERHEATED,  # memory: critical overtemperature
     (0x12, 0x01): PowerEvent.STARTED,  # OEM system boot event
+    (0x13, 0x08): PowerEvent.BUS_ERROR,  # critical interrupt: bus uncorrectable error
+    (0x13, 0x0A): PowerEvent.BUS_ERROR,  # critical interrupt: bus fatal error
     (0x14, 0x00): PowerEvent.BUTTON,
     (0x19, 0x00): PowerEvent.POWER_FAULT,  # chip set: soft power control failure
     (0x19, 0x01): PowerEvent.OVERHEATED,  # chip set: thermal trip
+    (0x20, 0x01): PowerEvent.SYSTEM_CRASH,  # run-time critical stop
     (0x20, 0x03): PowerEvent.SHUTDOWN,  # OS graceful shutdown
     (0x22, 0x00): PowerEvent.STARTED,  # ACPI S0
     (0x22, 0x0A): PowerEvent.BUTTON,  # S5 entered by override: the button was held
+    (0x23, 0x01): PowerEvent.WATCHDOG_RESET,  # watchdog: hard reset
     (0x23, 0x02): PowerEvent.WATCHDOG,  # watchdog: power down
+    (0x23, 0x03): PowerEvent.WATCHDOG_RESET,  # watchdog: power cycle
 }
 _DEASSERTED: Final = {
     (0x05, 0x00): PowerEvent.LID_CLOSED,

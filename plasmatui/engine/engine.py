@@ -280,6 +280,7 @@ class Engine:
         self._notifier = Notifier(self._store, self._memory, in_use, machines, LastHook(paths))
         self._hardware = HardwareWatch(self._store, in_use, machines, self._backend.query)
         self._why_off = WhyOffWatch(self._store, self._memory, machines, self._backend.controller)
+        machines.restarts.power_report = self._why_off.report
         self._hardware.on_temperatures = self._why_off.temperatures_read
         self._looks = SystemLooks(self._store, in_use, lambda: self._systems.hosts, machines, self._hardware.check)
         checks = ChecksRequests(

@@ -34,6 +34,13 @@ class PowerEvent(StrEnum):
     SHUTDOWN = "shutdown"
     WATCHDOG = "watchdog"
 
+    # These end a boot, and leave the machine on.
+    WATCHDOG_RESET = "watchdog-reset"
+    SYSTEM_CRASH = "system-crash"
+    PROCESSOR_ERROR = "processor-error"
+    MEMORY_ERROR = "memory-error"
+    BUS_ERROR = "bus-error"
+
 
 class RestorePolicy(StrEnum):
     """What a machine does when its mains power returns, in ipmitool's words."""

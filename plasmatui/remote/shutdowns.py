@@ -36,6 +36,12 @@ def _of_boot(boot_id: str) -> str | None:
     return f"_BOOT_ID={digits}" if re.fullmatch(r"[0-9a-f]{32}", digits) else None
 
 
+def last_entry_argv(boot_id: str) -> tuple[str, ...]:
+    """Return the command that prints a boot's last entry as JSON, with its time."""
+    boot = _of_boot(boot_id)
+    return ("true",) if boot is None else (*_JOURNAL, "--output=json", "--output-fields=_BOOT_ID", boot)
+
+
 async def ask_shutdown(host: Host, boot_id: str) -> Shutdown:
     """Raises `CommandError` if the connection fails."""
     boot = _of_boot(boot_id)

@@ -10,11 +10,19 @@ import pytest_asyncio
 from msgspec.structs import replace
 
 from plasmatui.engine.health import restarts
+from plasmatui.engine.health.restart_causes import NOT_KNOWN
 from plasmatui.model.operation import RebootOrder
+from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Stage
+from plasmatui.remote.crash_traces import Dump, Traces
 from plasmatui.remote.shutdowns import Shutdown
 from tests.support.states import BOOTED, STOPPED, States, finding
+
+PANIC_LINE = "Kernel panic - not syncing: sysrq triggered crash"
+PANIC = Traces(Dump(5.0, is_panic=True, log=f"<0>[ 9.0] {PANIC_LINE}\n"))
+OOPS = Traces(Dump(5.0, is_panic=False, log="<2>[ 9.0] kernel BUG at mm/slub.c:553!\n"))
+WATCHDOG = Traces(was_reset_by_watchdog=True)
 
 
 class Site(States):
@@ -22,6 +30,19 @@ class Site(States):
         super().__init__()
         self.restarts = restarts.Restarts(self.store, self.memory)
         self._patch = monkeypatch
+        self.traces = AsyncMock(return_value=Traces())
+        monkeypatch.setattr(restarts, "ask_traces", self.traces)
+        self.restarts.power_report = self._power_report
+        self.logged = ()
+        self.bmc_seconds = 1
+
+    async def _power_report(self, node):
+        records = tuple(PowerRecord(event, time.time()) for event in self.logged)
+        await asyncio.sleep(self.bmc_seconds)
+        return PowerReport(records=records, clock=time.time())
+
+    def evidence(self):
+        return self.restarts.findings("n1")["restarted"]
 
     def observe(self, **fields):
         self.restarts.observe(self.set(**fields))
@@ -30,6 +51,7 @@ class Site(States):
         self._patch.setattr(restarts, "ask_shutdown", AsyncMock(return_value=shutdown))
         self.observe(stage=BOOTED, findings=[], operation=0)
         await self.restarts.logged_in(SimpleNamespace(node="n1"), boot_id, should_run=should_run)
+        await self.restarts.wait("n1")
         return [id_ for id_, evidence in self.restarts.findings("n1").items() if evidence]
 
 
@@ -94,3 +116,76 @@ async def test_panics_of_a_running_system_add_up_although_each_had_its_alert(sit
         site.observe(**before)
         site.observe(findings=["kernel-panic"], stage=STOPPED)
         assert await site.findings_after_login(boot_id) == expected
+
+
+@pytest.mark.parametrize(
+    ("shutdown", "traces", "logged", "evidence"),
+    [
+        (Shutdown.MISSING, Traces(), (), [NOT_KNOWN]),
+        (Shutdown.MISSING, PANIC, (), [f"pstore: {PANIC_LINE}"]),
+        (Shutdown.MISSING, OOPS, (), [NOT_KNOWN, "pstore: kernel BUG at mm/slub.c:553!"]),
+        (Shutdown.MISSING, WATCHDOG, (), ["its watchdog reports that it has reset the machine"]),
+        (Shutdown.MISSING, Traces(), [PowerEvent.MAINS_LOST], ["its BMC has logged a loss of mains power"]),
+        (Shutdown.MISSING, Traces(), [PowerEvent.STARTED], [NOT_KNOWN]),
+        (Shutdown.UNKNOWN, PANIC, (), [f"pstore: {PANIC_LINE}"]),
+        (Shutdown.UNKNOWN, OOPS, (), []),
+        (Shutdown.UNKNOWN, WATCHDOG, [PowerEvent.WATCHDOG_RESET], []),
+        (Shutdown.CLEAN, PANIC, [PowerEvent.MEMORY_ERROR], []),
+    ],
+)
+async def test_restart_gets_its_cause(site, shutdown, traces, logged, evidence):
+    site.traces.return_value, site.logged = traces, logged
+    await site.findings_after_login("b", shutdown)
+    assert list(site.evidence()) == evidence
+
+
+@pytest.mark.parametrize(
+    ("outage", "traces", "logged", "is_news"),
+    [
+        ("node-down", PANIC, (), True),
+        ("node-down", WATCHDOG, (), True),
+        ("node-down", Traces(), [PowerEvent.MEMORY_ERROR], True),
+        ("node-down", Traces(), [PowerEvent.MAINS_LOST], False),
+        ("node-down", OOPS, (), False),
+        ("kernel-panic", PANIC, (), False),
+    ],
+)
+@pytest.mark.parametrize("was_reset_by_us", [False, True])
+async def test_after_a_reported_outage_only_an_unreported_fault_is_news(
+    site, outage, traces, logged, is_news, was_reset_by_us
+):
+    site.observe(findings=[outage], stage=STOPPED)
+    if was_reset_by_us:
+        site.row(RebootOrder(), "done")
+    site.traces.return_value, site.logged = traces, logged
+    assert await site.findings_after_login("b") == ["restarted"] * is_news
+
+
+async def test_traces_are_read_once_and_only_since_the_last_login(site):
+    site.traces.return_value = PANIC
+    await asyncio.sleep(5000)
+    await site.findings_after_login("a")
+    site.row(RebootOrder(), "done")
+    await site.findings_after_login("b")
+    await site.findings_after_login("c", Shutdown.CLEAN)
+    assert not site.traces.called
+    await asyncio.sleep(100)
+    for boot_id in "dde":
+        await site.findings_after_login(boot_id)
+    asked = [(call.args[1], round(call.args[2]), call.args[3]) for call in site.traces.call_args_list]
+    assert asked == [("c", 100, 0.0), ("d", 0, PANIC.dump.at)]
+
+
+async def test_bmc_that_hangs_delays_no_login_and_loses_no_restart(site, monkeypatch):
+    site.traces.return_value, site.bmc_seconds = PANIC, 9999
+    monkeypatch.setattr(restarts, "ask_shutdown", AsyncMock(return_value=Shutdown.MISSING))
+    shown = []
+    site.restarts.on_cause = lambda _: shown.append(site.evidence())
+    began = time.monotonic()
+    await site.restarts.logged_in(SimpleNamespace(node="n1"), "b", should_run=True)
+    assert time.monotonic() - began < 1
+    assert site.restarts.findings("n1") == {}
+    expected = (f"pstore: {PANIC_LINE}",)
+    assert restarts.Restarts(site.store, site.memory).findings("n1")["restarted"] == expected  # as the next engine
+    await asyncio.sleep(restarts.BMC_TIMEOUT + 1)
+    assert shown == [expected]

@@ -93,6 +93,18 @@ def test_crashes_are_one_alert_and_then_one_lasting_fault():
 
 
 @pytest.mark.many
+def test_panic_without_a_console_is_named_after_its_outage():
+    with new_day(1, Shape()) as day:
+        day.story.fault("node01", "console-silent")
+        day.story.fault("node01", "slow-post=300")
+        day.story.mishap(lambda node: day.story.fault(node, "kernel-crashes=60"), "node01")
+        day.site.until(lambda: "PROBLEM restarted" in alerts_of(day, "node01"), 1200)
+        assert alerts_of(day, "node01")[0] != "PROBLEM restarted"
+        (text,) = (alert.text for alert in day.site.alerts if alert.id == "restarted")
+        assert "pstore: Kernel panic - not syncing: Fatal exception in interrupt" in text
+
+
+@pytest.mark.many
 def test_crashes_become_one_lasting_fault_also_behind_a_slow_self_test():
     with new_day(1, Shape()) as day:
         day.story.fault("node01", "slow-post=200")

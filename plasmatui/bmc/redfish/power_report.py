@@ -33,6 +33,7 @@ _MESSAGES: Final = {
         (r"temperature .* crossed the upper critical threshold", PowerEvent.OVERHEATED),  # HPE
         (r"^The chassis is open", PowerEvent.LID_OPENED),  # Dell
         (r"^The chassis is closed", PowerEvent.LID_CLOSED),  # Dell
+        (r"^The watchdog timer reset the system", PowerEvent.WATCHDOG_RESET),  # Dell
         (r"^The Power Button .* has been pressed", PowerEvent.BUTTON),  # Lenovo
         (r"thermal trip", PowerEvent.OVERHEATED),  # OpenBMC
     )

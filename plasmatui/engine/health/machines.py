@@ -84,6 +84,7 @@ class Machines:
         self._memory = memory
         self.expectations = Expectations(store, memory)
         self.restarts = Restarts(store, memory)
+        self.restarts.on_cause = self.judge
         self._attempts = Attempts(store, memory)
         self.signs = LifeSignWatch(store, memory, self.services_answer)
         self.signs.can_unlock = self._can_unlock

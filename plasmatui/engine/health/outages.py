@@ -163,7 +163,7 @@ def explain(past: PowerPast, report: PowerReport, now: float) -> tuple[PowerPast
     reasons = set(outage.reasons)
     if shows_open_lid or (_was_left_open(events) and not outage.had_lid_flag):
         reasons.add(OffReason.OPEN_LID)
-    losses = (_moment(each, report, now) for each in records if each.event is PowerEvent.MAINS_LOST)
+    losses = (moment(each, report, now) for each in records if each.event is PowerEvent.MAINS_LOST)
     has_mains_record = any(at is not None and begin <= at <= outage.cause_until + ROUNDING for at in losses)
     if _has_lost_mains(outage, report, has_record=has_mains_record):
         reasons.add(OffReason.MAINS)
@@ -174,7 +174,7 @@ def _after_unseen_start(past: PowerPast, report: PowerReport, now: float) -> Pow
     """If the log shows a run that nobody has seen, what was seen before it says nothing about this outage."""
     outage = past.outage
     starts = [each for each in report.records if each.event is PowerEvent.STARTED]
-    started = _moment(starts[-1], report, now) if starts else None
+    started = moment(starts[-1], report, now) if starts else None
     if outage is None or outage.ran_until is None or started is None or started <= outage.ran_until + ROUNDING:
         return past
     flags = dict(past.flags)
@@ -196,7 +196,7 @@ def _begin(past: PowerPast, outage: Outage) -> float:
     return max(past.running_since - ROUNDING, outage.ran_until - NOTICED_WITHIN)
 
 
-def _moment(record: PowerRecord, report: PowerReport, now: float) -> float | None:
+def moment(record: PowerRecord, report: PowerReport, now: float) -> float | None:
     """Return when a record was written, on our clock. None if the BMC's clock is unknown, or was set back since."""
     if record.stamp is None or report.clock is None or record.stamp > report.clock + ROUNDING:
         return None
@@ -205,10 +205,10 @@ def _moment(record: PowerRecord, report: PowerReport, now: float) -> float | Non
 
 def _may_be_since(begin: float, record: PowerRecord, report: PowerReport, now: float) -> bool:
     """A BMC may lose its clock along with its mains. What it wrote before then may have the right time."""
-    moment = _moment(record, report, now)
-    if moment is None:
-        moment = record.stamp
-    return moment is not None and begin <= moment <= now + ROUNDING
+    at = moment(record, report, now)
+    if at is None:
+        at = record.stamp
+    return at is not None and begin <= at <= now + ROUNDING
 
 
 def _is_habit(flag: ChassisFlag, past: PowerPast, outage: Outage) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import time
 from collections.abc import Awaitable, Callable, Collection
 from typing import TYPE_CHECKING, Final
@@ -11,6 +13,7 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.engine.health.expected import disrupts_machine
+from plasmatui.engine.health.restart_causes import BootEnd, logged_events
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.health import KEEPS_RESTARTING, RESTARTED
@@ -18,8 +21,11 @@ from plasmatui.model.judgement import boot_fault, judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Verdict
+from plasmatui.model.power_report import PowerReport
+from plasmatui.model.words import BmcStatus
+from plasmatui.remote.crash_traces import ask_traces
 from plasmatui.remote.shutdowns import Shutdown, ask_shutdown, why_shutdown_is_not_recorded
-from plasmatui.text import clean_line, last_lines
+from plasmatui.text import last_lines
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -34,7 +40,10 @@ STEADY: Final = 3600.0
 """Seconds for which a node must run after an unplanned restart. Another one within that time is a repeat."""
 
 REPORTED_OUTAGE: Final = 90.0
-"""Seconds after which an outage has had an alert of its own, so that the restart at its end is no news."""
+"""Seconds after which an outage has had an alert of its own, so that only the cause of its restart is news."""
+
+BMC_TIMEOUT: Final = 60.0
+"""Seconds for which the finding and its alert wait for the BMC's event log."""
 
 CONSOLE_BYTES: Final = 2048
 CONSOLE_LINES: Final = 4
@@ -44,10 +53,12 @@ class _Record(msgspec.Struct, frozen=True):
     """What is known of a node's restarts.
 
     Attributes:
-        boot_id: at the last login. is_explained: an operation or a reported outage has come since then.
+        boot_id: at the last login. seen_at: its Unix seconds.
+        is_explained: an operation has come since then. had_outage: a reported outage has.
         count: unplanned restarts in a row, each within `STEADY` of the one before. first, last: their Unix seconds.
         evidence: of the last one. had_own_alert: the first one took so long that it was reported as an outage.
         is_unclear: nothing has shown whether a crash or a clean reboot has begun the present boot.
+        dump_at: the time of the last dump that was read from pstore, on the node's clock.
     """
 
     boot_id: str = ""
@@ -58,6 +69,9 @@ class _Record(msgspec.Struct, frozen=True):
     evidence: tuple[str, ...] = ()
     had_own_alert: bool = False
     is_unclear: bool = False
+    seen_at: float = 0.0
+    had_outage: bool = False
+    dump_at: float = 0.0
 
 
 _DECODER: Final = msgspec.msgpack.Decoder(_Record)
@@ -67,8 +81,17 @@ async def _no_console(node: str, wall: float, limit: int) -> tuple[int, bytes]:
     return 0, b""
 
 
+async def _no_bmc(node: str) -> PowerReport | None:
+    return None
+
+
 class Restarts:
-    """Compares the boot id at each login with the one before. `console_until`: see `Consoles.until`."""
+    """Compares the boot id at each login with the one before.
+
+    Attributes:
+        console_until: see `Consoles.until`. power_report: see `WhyOffWatch.report`.
+        on_cause: is called when a node's findings have changed between two logins.
+    """
 
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
@@ -78,6 +101,9 @@ class Restarts:
         self._crashed: set[str] = set()  # their kernel has panicked after a good boot, and during no operation
         self._requested: set[str] = set()
         self._journal_problems: dict[str, str] = {}
+        self._asking_bmc: dict[str, asyncio.Task[None]] = {}
+        self.power_report: Callable[[str], Awaitable[PowerReport | None]] = _no_bmc
+        self.on_cause: Callable[[str], None] = lambda _: None
         self.console_until: Callable[[str, float, int], Awaitable[tuple[int, bytes]]] = _no_console
         store.on_row.append(self._on_row)
 
@@ -87,12 +113,9 @@ class Restarts:
     def _save(self, node: str, record: _Record) -> None:
         self._memory.put(RESTARTS + node, msgspec.msgpack.encode(record))
 
-    def _explain(self, node: str) -> None:
-        self._save(node, replace(self._record(node), is_explained=True))
-
     def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
         if disrupts_machine(row):
-            self._explain(row.node)
+            self._save(row.node, replace(self._record(row.node), is_explained=True))
 
     def observe(self, state: NodeState) -> None:
         """Note what a node shows between two logins."""
@@ -111,7 +134,7 @@ class Restarts:
         if (stopped := boot_fault(state)) is not None and not state.may_go_on_to_disk:
             outages.append(stopped)
         if any(time.time() - fault.finding.since >= REPORTED_OUTAGE for fault in outages):
-            self._explain(state.name)
+            self._save(state.name, replace(self._record(state.name), had_outage=True))
 
     def request(self, node: str) -> None:
         """Let the next login find out whether the node's journal would show a crash."""
@@ -139,26 +162,81 @@ class Restarts:
         has_restarted = record.boot_id not in ("", boot_id)
         if has_restarted:
             record = replace(record, is_unclear=False)
-        if has_restarted and should_run and not record.is_explained:
-            shutdown = await ask_shutdown(host, record.boot_id)
-            record = replace(record, is_unclear=shutdown is Shutdown.UNKNOWN)
-            if shutdown is Shutdown.MISSING or (shutdown is Shutdown.UNKNOWN and panic):
-                record = _with_restart(record, await self._evidence(node, panic), had_own_alert=False)
-        elif has_restarted and should_run and has_crashed:  # after a slow self-test, or a repair that only restarted it
-            record = _with_restart(record, await self._evidence(node, panic), had_own_alert=True)
-        is_explained_meanwhile = self._record(node).is_explained and not record.is_explained
-        self._save(node, replace(record, boot_id=boot_id, is_explained=is_explained_meanwhile))
+        before = record
+        if has_restarted and should_run and (has_crashed or record.had_outage or not record.is_explained):
+            record = await self._after_restart(host, record, panic, has_crashed=has_crashed)
+        meanwhile = self._record(node)
+        record = replace(
+            record,
+            is_explained=meanwhile.is_explained and not before.is_explained,
+            had_outage=meanwhile.had_outage and not before.had_outage,
+        )
+        self._save(node, replace(record, boot_id=boot_id, seen_at=time.time()))
 
-    async def _evidence(self, node: str, panic: str) -> tuple[str, ...]:
-        evidence = [clean_line(panic, 300) or "its journal ends without a shutdown"]
+    async def _after_restart(self, host: Host, record: _Record, panic: str, *, has_crashed: bool) -> _Record:
+        """Return the record with this restart, if it was a crash."""
+        node = host.node
+        is_announced = record.is_explained or record.had_outage
+        shutdown = await ask_shutdown(host, record.boot_id)
+        if not is_announced:
+            record = replace(record, is_unclear=shutdown is Shutdown.UNKNOWN)
+        had_own_alert = is_announced and has_crashed  # after a slow self-test, or a repair that only restarted it
+        if shutdown is Shutdown.CLEAN and not had_own_alert:
+            return record
+        seen_at = record.seen_at or time.time() - STEADY  # version 0.10.0 has not stored it
+        traces = await ask_traces(host, record.boot_id, time.time() - seen_at, record.dump_at)
+        end = BootEnd(traces, panic, await self._console_lines(node))
+        if traces.dump is not None:
+            record = replace(record, dump_at=traces.dump.at)
+        # Some watchdogs also carry out a clean reboot, so without the journal only a panic proves a crash.
+        if shutdown is Shutdown.UNKNOWN and not end.has_panicked:
+            return record
+        is_counted = had_own_alert or not is_announced or end.has_unreported_fault
+        if is_counted:
+            record = _with_restart(record, end.evidence(), had_own_alert=had_own_alert)
+        if (earlier := self._asking_bmc.pop(node, None)) is not None:
+            earlier.cancel()
+        if (state := self._store.states.get(node)) is not None and state.bmc.status is not BmcStatus.NONE:
+            asking = self._add_event_log(node, end, seen_at, is_counted=is_counted)
+            self._asking_bmc[node] = asyncio.create_task(asking, name=f"why {node} has restarted")
+        return record
+
+    async def _console_lines(self, node: str) -> tuple[str, ...]:
         state = self._store.states.get(node)
-        if state is not None and state.stage is not None and state.stage.begin:
-            _, output = await self.console_until(node, state.stage.begin, CONSOLE_BYTES)
-            evidence += [f"console: {line}" for line in last_lines(output.replace(b"\r", b"\n"), CONSOLE_LINES)]
-        return tuple(evidence)
+        if state is None or state.stage is None or not state.stage.begin:
+            return ()
+        _, output = await self.console_until(node, state.stage.begin, CONSOLE_BYTES)
+        return last_lines(output.replace(b"\r", b"\n"), CONSOLE_LINES)
+
+    async def _add_event_log(self, node: str, end: BootEnd, seen_at: float, *, is_counted: bool) -> None:
+        """This is a task of its own, because a slow BMC must not hold up the logins to other nodes."""
+        booted_at, report = time.time() - end.traces.uptime, None
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(BMC_TIMEOUT):
+                report = await self.power_report(node)
+        del self._asking_bmc[node]
+        if node not in self._store.states:
+            return
+        end = replace(end, logged=logged_events(report or PowerReport(), seen_at, booted_at, time.time()))
+        if is_counted:
+            self._save(node, replace(self._record(node), evidence=end.evidence()))
+        elif end.has_unreported_fault:
+            self._save(node, _with_restart(self._record(node), end.evidence(), had_own_alert=False))
+        self.on_cause(node)
+
+    async def wait(self, node: str) -> None:
+        """Wait until the cause of a restart is known, if its BMC is being asked."""
+        if node in self._asking_bmc:
+            await asyncio.wait([self._asking_bmc[node]])
+
+    def close(self) -> None:
+        for task in self._asking_bmc.values():
+            task.cancel()
 
     def findings(self, node: str) -> dict[str, tuple[str, ...]]:
         """Return the evidence for each of its findings. It is empty for one that does not hold."""
+        if node in self._asking_bmc:  # an alert is sent only once, so it waits for the cause
+            return {}
         record = self._record(node)
         found: dict[str, tuple[str, ...]] = {RESTARTED: (), KEEPS_RESTARTING: ()}
         if not record.count or time.time() - record.last >= STEADY:

@@ -143,6 +143,7 @@ class SystemLooks:
             await self._rounds.run(heard)
         finally:
             self.disks.close()
+            self._machines.restarts.close()
 
     def _is_wanted(self, node: str) -> bool:
         return self._runs(node) and (self._expects_login(node) or self._may_be_installed(node))
@@ -274,6 +275,7 @@ class SystemLooks:
                 async with self._gate:
                     await self._look_in_turn(node, stay=node in self._connected)
             await self.disks.wait(node)
+            await self._machines.restarts.wait(node)
 
         await asyncio.gather(*map(check, nodes or self._store.nodes))
         self._machines.judge_all()

@@ -6,8 +6,9 @@ import asyncio
 import contextlib
 import logging
 import time
-from collections.abc import Callable, Mapping
-from typing import Final
+from collections.abc import Callable, Coroutine, Mapping
+from functools import partial
+from typing import Any, Final, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -42,6 +43,7 @@ AT_ONCE: Final = 32
 GIVES_WAY: Final = 3
 """How often a reading gives way to other calls to its BMC before it insists."""
 
+T = TypeVar("T")
 _DECODER: Final = msgspec.msgpack.Decoder(PowerPast)
 
 
@@ -88,6 +90,10 @@ class WhyOffWatch:
         """Ask now, if the machine is off. It has an answer afterwards, unless its power has changed meanwhile."""
         await self._read(node, gives_way=False)
 
+    async def report(self, node: str) -> PowerReport | None:
+        """Read the BMC of any machine, without holding up other calls to it. None if it does not answer."""
+        return await self._in_turn(node, partial(self._report, node))
+
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
             while True:
@@ -113,16 +119,19 @@ class WhyOffWatch:
 
     async def _read_in_turn(self, node: str) -> None:
         try:
-            async with self._turns:
-                for _ in range(GIVES_WAY):
-                    # The other call cancels the task that reads.
-                    attempt = asyncio.create_task(self._read(node, gives_way=True), name=f"ask why {node} is off")
-                    await asyncio.gather(attempt, return_exceptions=True)
-                    if not attempt.cancelled():
-                        return attempt.result()
-                await self._read(node, gives_way=False)
+            await self._in_turn(node, partial(self._read, node))
         finally:
             self._reading.discard(node)
+
+    async def _in_turn(self, node: str, read: Callable[..., Coroutine[Any, Any, T]]) -> T:
+        async with self._turns:
+            for _ in range(GIVES_WAY):
+                # The other call cancels the task that reads.
+                attempt = asyncio.create_task(read(gives_way=True), name=f"power report of {node}")
+                await asyncio.gather(attempt, return_exceptions=True)
+                if not attempt.cancelled():
+                    return attempt.result()
+            return await read(gives_way=False)
 
     async def _read(self, node: str, *, gives_way: bool) -> None:
         state = self._store.states.get(node)

@@ -78,15 +78,16 @@ findings:
     severity: warning
     cause: The node has restarted without a shutdown. It is up again.
     remedy: >-
-      Read `plasmatui sel NODE`, and the end of the previous boot with `journalctl -b -1 -e` on the node. Usual causes
-      are a power cut, a kernel panic and a watchdog.
+      For more, read `plasmatui sel NODE`. On the node, read the end of the previous boot with `journalctl -b -1 -e`, and
+      a panic's whole log in /var/lib/systemd/pstore or /sys/fs/pstore.
     recipe: {page: repair, heading: Find out why a node restarts}
     seen: >-
-      It has a new boot id, no operation has restarted it, and its journal shows no shutdown. This warning raises one
-      alert, and ends after an hour. Without a persistent journal that keeps informational messages, only a panic on the
-      console shows such a restart. `plasmatui check --online` lists such a node.
+      It has a new boot id, no operation has restarted it, and its journal shows no shutdown. The cause comes from its
+      console, pstore, its watchdog and its BMC's event log. This warning raises one alert, and ends after an hour.
+      Without a persistent journal that keeps informational messages, only a panic shows such a restart. `plasmatui
+      check --online` lists such a node.
     example:
-      - its journal ends without a shutdown
+      - 'pstore: Kernel panic - not syncing: Fatal exception in interrupt'
 
   - id: keeps-restarting
     severity: error

@@ -13,6 +13,7 @@ from plasmatui.sim.host.flawed_unit import start_flawed_unit
 from plasmatui.sim.host.host import HOST_KEY, Host
 from plasmatui.sim.host.host_keys import public_key
 from plasmatui.sim.host.mounts import VAULT_SERVICES
+from plasmatui.sim.host.pstore import Pstore
 from plasmatui.sim.host.system import BASE_UNITS, InstalledSystem, past_builds
 from plasmatui.sim.machine import boot_text
 from plasmatui.sim.machine.boot import Boot
@@ -37,6 +38,7 @@ class Hosting(ABC):
         self.faults = faults
         self.profile = profile
         self.disks: list[Disk] = make_disks(identity)
+        self.pstore = Pstore()
         self.host: Host | None = None
         self.address = "127.0.0.1"
         self.furnish: Callable[[FileTree], None] | None = None
@@ -114,6 +116,7 @@ class Hosting(ABC):
             if number in system.deleted and build.path not in system.store:  # the garbage collector has removed it
                 self.host.broken = True
             system.boot(number, self.host.boot_id)
+            self.pstore.archive(system.files)
             if "unlocked-by-hand" in self.faults:
                 for unit in filter(None, map(system.units.find, VAULT_SERVICES)):
                     unit.enabled = False

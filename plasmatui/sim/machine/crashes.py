@@ -74,12 +74,18 @@ def init_killed(facts: Boot, seconds: float) -> Iterator[Step]:
     yield from _panic(facts, seconds, reason, _INIT_KILLED_TRACE, "init")
 
 
-def while_running(facts: Boot, seconds: float, pause: int) -> Iterator[Step]:
-    """Panic of a running system that restarts after `pause` seconds. It then prints no "end Kernel panic"
+def log_of_panic(facts: Boot, seconds: float) -> list[str]:
+    """Return the last lines of a running kernel that panics. One that restarts prints no "end Kernel panic"
     (kernel/panic.c)."""
-    *lines, _ = _panic(facts, seconds, "Fatal exception in interrupt", _INIT_KILLED_TRACE[:2], "swapper/0")
+    *steps, _ = _panic(facts, seconds, "Fatal exception in interrupt", _INIT_KILLED_TRACE[:2], "swapper/0")
+    return [step.data.decode().rstrip() for step in steps]
+
+
+def while_running(facts: Boot, seconds: float, pause: int) -> Iterator[Step]:
+    """Panic of a running system that restarts after `pause` seconds."""
     yield Step(0.0, b"\r\n")
-    yield from lines
+    for text in log_of_panic(facts, seconds):
+        yield line(0.001, text)
     yield line(0.001, f"[{seconds + 0.002:12.6f}] Rebooting in {pause} seconds..")
     yield Step(pause)
 

@@ -281,6 +281,8 @@ class Machine(Hosting):
         assert boot is not None
         uptime = self._uptime() + 30
         await self._freeze()
+        if self.identity.uefi:
+            self.pstore.dump(crashes.log_of_panic(boot, uptime), self.clock.wall() + self.faults.number("clock-skew"))
         await Player(self.line, self.clock).play(crashes.while_running(boot, uptime, PANIC_PAUSE))
         await self._reset()
 

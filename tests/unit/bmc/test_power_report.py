@@ -30,6 +30,9 @@ SUPPLY = "Power Supply / Converter"
         ("", "Deassert", "", "The chassis is closed while the power is off.", PowerEvent.LID_CLOSED),
         ("", "", "58.5", "Intrusion Alert Hardware installed.", None),
         ("", "", "", "[MEL-0051] The system was powered off successfully.", PowerEvent.COMMAND),
+        ("", "", "ASR0001", "The watchdog timer reset the system.", PowerEvent.WATCHDOG_RESET),
+        ("Memory", "Assert", "0x6FA10000", "", PowerEvent.MEMORY_ERROR),
+        ("Memory", "Assert", "0x6FA00000", "", None),  # it was corrected
         ("", "", "", "[MEL-0051] The system was power cycled successfully.", PowerEvent.STARTED),
     ],
 )

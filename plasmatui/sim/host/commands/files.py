@@ -61,6 +61,10 @@ async def _head_or_tail(call: Call) -> int:
     options = Options(call.arguments, ("n", "c", "lines"), aliases={"lines": "n"})
     data = call.files.read(options.rest[0]) if options.rest else await call.input()
     first = call.argv[0].endswith("head")
+    if options.get("c").isdecimal():
+        size = int(options["c"])
+        call.write(data[:size] if first else data[max(0, len(data) - size) :])
+        return 0
     if not (wanted := options.get("n", "10")).isdecimal():
         raise UsageError(f"invalid number of lines: '{wanted}'")
     count = int(wanted)
@@ -394,7 +398,7 @@ def _has_parent(files: FileTree, path: str) -> bool:
 
 
 async def _find(call: Call) -> int:
-    """`find PATH... [-maxdepth N] [-name PATTERN] [-type X] [-printf FORMAT]`."""
+    """`find PATH... [-maxdepth N] [-name PATTERN] [-type X] [-newermt @SECONDS] [-printf FORMAT]`."""
     places = []
     tests = list(call.arguments)
     while tests and not tests[0].startswith("-"):
@@ -413,6 +417,8 @@ async def _find(call: Call) -> int:
             if values.get("-type", kind) != kind or not fnmatch.fnmatch(name, values.get("-name", "*")):
                 continue
             if path.count("/") - depth > int(values.get("-maxdepth", "99")):
+                continue
+            if "-newermt" in values and file.modified <= float(values["-newermt"].removeprefix("@")):
                 continue
             shown = {
                 "%f": name, "%p": path, "%l": file.data.decode(errors="replace") if file.is_link else "", "%s":

@@ -1,0 +1,110 @@
+"""Say why a boot has ended without a shutdown. Pure functions. The cause is information, and decides no act."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+import msgspec
+
+from plasmatui.engine.health import outages
+from plasmatui.model.boot import SignalKind
+from plasmatui.model.power_report import PowerEvent, PowerReport
+from plasmatui.remote.crash_traces import Dump, Traces
+from plasmatui.text import clean_line
+
+NOT_KNOWN: Final = "the cause is not known; its journal ends without a shutdown"
+
+LAST_SECONDS: Final = 60.0
+"""The log of a quiet kernel reaches back for weeks. Only so much of its end may have led to the crash."""
+
+LAST_LINES: Final = 500
+EARLIER_LINES: Final = 2
+"""Lines that are shown beside the panic's own."""
+
+_OF_KERNEL: Final = re.compile(r"^<[0-7]>(?:\[ *(\d{1,12}\.\d{1,9})\])?(?:\[ *[TC]\d+\])? ?(.*)", re.MULTILINE)
+"""Level, time, caller and text of a line (print_prefix in kernel/printk/printk.c). Programs have higher levels."""
+
+_FAULTS: Final = {
+    PowerEvent.MEMORY_ERROR: "an uncorrectable memory error",
+    PowerEvent.PROCESSOR_ERROR: "a fatal error of a processor",
+    PowerEvent.BUS_ERROR: "a fatal error on a bus",
+    PowerEvent.SYSTEM_CRASH: "a crash of the operating system",
+    PowerEvent.WATCHDOG_RESET: "a reset by the watchdog",
+}
+_OF_POWER: Final = {
+    PowerEvent.MAINS_LOST: "a loss of mains power",
+    PowerEvent.OVERHEATED: "a critical temperature",
+    PowerEvent.POWER_FAULT: "a power fault",
+    PowerEvent.WATCHDOG: "a power-off by the watchdog",
+    PowerEvent.COMMAND: "a command to switch it off",
+    PowerEvent.BUTTON: "a press of the power button",
+}
+
+
+class BootEnd(msgspec.Struct, frozen=True):
+    """What is known of the end of a boot.
+
+    Attributes:
+        console_panic: the cause of a panic that its console has shown. console: the last lines there.
+        logged: by its BMC, between the last login and the next boot.
+    """
+
+    traces: Traces
+    console_panic: str = ""
+    console: tuple[str, ...] = ()
+    logged: tuple[PowerEvent, ...] = ()
+
+    @property
+    def has_panicked(self) -> bool:
+        return bool(self.console_panic) or (self.traces.dump is not None and self.traces.dump.is_panic)
+
+    @property
+    def has_unreported_fault(self) -> bool:
+        """Whether it says more than the alert of an outage did. That names a panic on the console, and lost power."""
+        has_fault = self.has_panicked or self.traces.was_reset_by_watchdog or not _FAULTS.keys().isdisjoint(self.logged)
+        return has_fault and not self.console_panic
+
+    def evidence(self) -> tuple[str, ...]:
+        """Return the decisive line first. An oops without a panic is shown, but need not have ended the boot."""
+        dump, words = self.traces.dump, _FAULTS | _OF_POWER
+        of_dump = [] if dump is None else [f"pstore: {line}" for line in decisive_lines(dump)]
+        causes = [clean_line(self.console_panic, 300)] if self.console_panic else []
+        if dump is not None and dump.is_panic:
+            causes += of_dump
+        causes += [f"its BMC has logged {words[event]}" for event in self.logged if event in words]
+        if self.traces.was_reset_by_watchdog:
+            causes.append("its watchdog reports that it has reset the machine")
+        console = [f"console: {line}" for line in self.console]
+        return tuple(dict.fromkeys([*(causes or [NOT_KNOWN]), *of_dump, *console]))
+
+
+def decisive_lines(dump: Dump) -> list[str]:
+    """Return the line of the panic, and then the troubles before it that the rules for consoles know."""
+    from plasmatui.watch.console.reader import ConsoleReader  # an engine starts without it
+
+    lines = _OF_KERNEL.findall(dump.log)[-LAST_LINES:]
+    end = float(lines[-1][0] or 0) if lines else 0.0
+    recent = (text for seconds, text in lines if end - float(seconds or end) <= LAST_SECONDS)
+    reader = ConsoleReader("", "pstore", excerpt=True)
+    signals = reader.feed("".join(f"{clean_line(text, 300)}\r\n" for text in recent).encode(), None)
+    panics = [each.evidence.text for each in signals if each.kind is SignalKind.PANIC]
+    troubles = [each.evidence.text for each in signals if each.kind in (SignalKind.TROUBLE, SignalKind.OUT_OF_MEMORY)]
+    # A long list of tasks may have pushed the panic's own line out of the record.
+    panic = (panics[-1:] or ["the kernel has panicked"]) if dump.is_panic else []
+    return list(dict.fromkeys([*panic, *troubles[:EARLIER_LINES]]))
+
+
+def logged_events(report: PowerReport, seen_at: float, booted_at: float, now: float) -> tuple[PowerEvent, ...]:
+    """Return what a BMC has logged between the last login and the present boot, the earliest first."""
+    events: list[PowerEvent] = []
+    following = now
+    for record in reversed(report.records):
+        at = outages.moment(record, report, now)
+        # A record that seems newer than the one after it was written before the BMC's clock was set back.
+        if at is None or not seen_at - outages.ROUNDING <= at <= following + outages.ROUNDING:
+            break
+        following = at
+        if at <= booted_at + outages.LOGGED_WITHIN:
+            events.insert(0, record.event)
+    return tuple(events)

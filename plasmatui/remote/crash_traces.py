@@ -1,0 +1,122 @@
+"""Ask a node what the end of its previous boot has left behind: the kernel's log in pstore, and its watchdog's status.
+
+At a panic or an oops, Linux writes the end of its log to EFI variables, ACPI's ERST or reserved memory (ramoops). The
+next kernel shows each record as a file `dmesg-BACKEND-ID`. Its first line is `REASON#COUNT PartN`, and part 1 has the
+newest lines (pstore_dump in fs/pstore/platform.c). The file has the time of the crash, on the clock of that boot.
+systemd-pstore moves the files up to two folders deep into its archive, with their names and times
+(src/pstore/pstore.c). Records stay for weeks, and we delete none, so only their time ties them to a boot.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from plasmatui.model.command import CommandError
+from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.remote.shutdowns import last_entry_argv
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+FOLDERS: Final = ("/sys/fs/pstore", "/var/lib/systemd/pstore")
+MAX_RECORDS: Final = 48
+MAX_BYTES: Final = 16 * 1024
+"""Of each record, from its end. By default, an oops and its panic are 15 EFI records of under 2 KiB each."""
+
+DUMP_SECONDS: Final = 30.0
+"""The longest time that writing all parts of a dump may take. OVMF without KVM needs a second."""
+
+ROUNDING: Final = 2.0
+UNSYNCED: Final = 300.0
+"""Seconds of its journal that a crash may lose (SyncIntervalSec in journald.conf(5))."""
+
+CARD_RESET: Final = 0x20
+"""WDIOF_CARDRESET: the watchdog has caused the last reset (Documentation/watchdog/watchdog-api.rst)."""
+
+_BOOT_STATUS_ARGV: Final = ("sh", "-c", "cat /sys/class/watchdog/*/bootstatus")  # only opening its device arms one
+_FIND_ARGV: Final = ("find", *FOLDERS, "-maxdepth", "3", "-type", "f", "-name", "dmesg-*")
+_LISTED: Final = re.compile(r"(?<![^\0])(\d{1,12})\.\d+ (/[\w/.-]{1,200})\0", re.ASCII)
+_HEADER: Final = re.compile(r"(Panic|Oops)#(\d{1,9}) Part(\d{1,9})\n")
+
+
+class Dump(msgspec.Struct, frozen=True):
+    """The end of a kernel's log. `at`: seconds on the clock of its boot. A kernel may run on after an oops."""
+
+    at: float
+    is_panic: bool
+    log: str
+
+
+class Traces(msgspec.Struct, frozen=True):
+    """`uptime`: of the present boot, 0 if it is not known."""
+
+    dump: Dump | None = None
+    was_reset_by_watchdog: bool = False
+    uptime: float = 0.0
+
+
+async def ask_traces(host: Host, boot_id: str, seen_ago: float, known_dump: float) -> Traces:
+    """Return the traces of the boot `boot_id`, which still ran `seen_ago` seconds ago.
+
+    Args:
+        known_dump: the time of a dump that an earlier boot has left.
+
+    Raises:
+        CommandError: the connection fails.
+    """
+    questions = (("date", "+%s"), ("cat", "/proc/uptime"), last_entry_argv(boot_id), _BOOT_STATUS_ARGV)
+    clock, uptime, last_entry, boot_status = map(output_of, await ask_apart(host, questions))
+    # Its clock may be wrong, and may have been another in that boot. So only ages count, on either of the two.
+    periods = [(now - seen_ago - ROUNDING, now + ROUNDING) for now in _numbers(r"^(\d{1,12})$", clock)]
+    for microseconds in _numbers(r'"__REALTIME_TIMESTAMP" ?: ?"(\d{1,18})"', last_entry):
+        periods.append((microseconds / 1e6 - ROUNDING, microseconds / 1e6 + UNSYNCED + seen_ago))
+    was_reset = any(int(status) & CARD_RESET for status in _numbers(r"^(\d{1,9})$", boot_status))
+    try:
+        dump = await _ask_dump(host, periods, known_dump) if periods else None
+    except CommandError as error:
+        if error.id != "command-failed":  # as with a list that is too long
+            raise
+        dump = None
+    return Traces(dump, was_reset, max(_numbers(r"^(\d{1,12})\.", uptime), default=0.0))
+
+
+def _numbers(pattern: str, output: str) -> list[float]:
+    return [float(digits) for digits in re.findall(pattern, output, re.MULTILINE | re.ASCII)]
+
+
+async def _ask_dump(host: Host, periods: Sequence[tuple[float, float]], known_dump: float) -> Dump | None:
+    earliest = max(0.0, min(begin for begin, _ in periods))
+    (listing,) = await ask_apart(host, [(*_FIND_ARGV, "-newermt", f"@{earliest:.0f}", "-printf", r"%T@ %p\0")])
+    times = {path: float(seconds) for seconds, path in _LISTED.findall(output_of(listing))}
+    times = {path: at for path, at in times.items() if any(begin <= at <= end for begin, end in periods)}
+    times = {path: at for path, at in times.items() if abs(at - known_dump) > DUMP_SECONDS}
+    if not times:
+        return None
+    newest = max(times.values())
+    # A record may be in both folders. The names sort as the records were written, so part 1 is never cut off.
+    by_name = {posixpath.basename(path): path for path, at in times.items() if newest - at <= DUMP_SECONDS}
+    paths = [by_name[name] for name in sorted(by_name)[:MAX_RECORDS]]
+    programs: list[tuple[str, ...]] = []
+    for path in paths:
+        programs += [("head", "-c", "32", path), ("tail", "-c", str(MAX_BYTES), path)]
+    outputs = [output_of(each) for each in await ask_apart(host, programs)]
+    return _last_dump(newest, headers=outputs[::2], ends=outputs[1::2])
+
+
+def _last_dump(at: float, headers: Sequence[str], ends: Sequence[str]) -> Dump | None:
+    """A record that the kernel could not decompress has no header. That of a shutdown has another reason."""
+    dumps: dict[tuple[bool, int], dict[int, str]] = {}
+    for header, end in zip(headers, ends, strict=True):
+        if found := _HEADER.match(header):
+            reason, count, part = found.groups()
+            dumps.setdefault((reason == "Panic", int(count)), {})[int(part)] = end
+    if not dumps:
+        return None
+    last = max(dumps)
+    parts = dumps[last]
+    return Dump(at, is_panic=last[0], log="\n".join(parts[part] for part in sorted(parts, reverse=True)))

@@ -1,0 +1,59 @@
+"""Which lines of a kernel's dump, and which records of a BMC, explain a restart."""
+
+import pytest
+
+from plasmatui.engine.health.restart_causes import decisive_lines, logged_events
+from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
+from plasmatui.remote.crash_traces import Dump
+
+PANIC = "Kernel panic - not syncing: Fatal exception"
+OOPS = "BUG: kernel NULL pointer dereference, address: 0000000000000008"
+TRACE = "<4>[900.2] Call Trace:\n<4>[900.2]  panic+0x118/0x2db\n<0>[900.3] Kernel Offset: disabled\n"
+
+
+@pytest.mark.parametrize(
+    ("log", "lines"),
+    [
+        (f"<0>[900.1] {PANIC}\n{TRACE}", [PANIC]),
+        (f"<0>{PANIC}\n<4>Call Trace:\n", [PANIC]),
+        (f"<0>[  900.1][  T261] {PANIC}\n", [PANIC]),
+        (f"<1>[899.0] {OOPS}\n<0>[900.1] {PANIC}\n{TRACE}", [PANIC, OOPS]),
+        (f"<1>[100.0] {OOPS}\n<0>[900.1] {PANIC}\n{TRACE}", [PANIC]),  # the kernel has survived that oops
+        (f"<14>[899.0] {OOPS}\n<0>[900.1] {PANIC}\n{TRACE}", [PANIC]),  # a program has written it
+        (f"<6>[899.0] Kernel panic x[77]: segfault at 0\n<0>[900.1] {PANIC}\n", [PANIC]),  # a program's name
+        (f"<0>[900.1] {PANIC}\x1b]0;title\x07\x1b[2J\n", [PANIC]),
+        (TRACE, ["the kernel has panicked"]),
+        ("\x00\ufffd" * 9000, ["the kernel has panicked"]),
+    ],
+    ids=range(10),
+)
+def test_panic_comes_first_and_then_what_has_led_to_it(log, lines):
+    assert decisive_lines(Dump(0.0, is_panic=True, log=log)) == lines
+
+
+def test_flood_of_long_lines_stays_short():
+    log = "".join(f"<1>[900.0] {OOPS} {number} {'x' * 2000}\n" for number in range(5000))
+    lines = decisive_lines(Dump(0.0, is_panic=True, log=f"{log}<0>[900.1] {PANIC}\n"))
+    assert lines[0] == PANIC
+    assert len("".join(lines)) < 1000
+
+
+MAINS, ECC = PowerEvent.MAINS_LOST, PowerEvent.MEMORY_ERROR
+
+
+@pytest.mark.parametrize(
+    ("records", "clock", "events"),
+    [
+        ([(ECC, 9100), (MAINS, 9200)], 10_000, (ECC, MAINS)),
+        ([(ECC, 8900), (MAINS, 9200)], 10_000, (MAINS,)),  # before the last login
+        ([(MAINS, 9200), (ECC, 9900)], 10_000, (MAINS,)),  # during the present boot
+        ([(ECC, 9100), (MAINS, 509_200)], 510_000, (MAINS,)),  # its clock is ahead
+        ([(ECC, 30), (ECC, 9100), (MAINS, 20)], 800, (MAINS,)),  # it counts from each start of the BMC
+        ([(ECC, 300), (MAINS, 20)], 800, (MAINS,)),
+        ([(MAINS, 9200)], None, ()),
+        ([(MAINS, None)], 10_000, ()),
+    ],
+)
+def test_record_counts_only_between_the_last_login_and_the_boot(records, clock, events):
+    report = PowerReport(records=tuple(PowerRecord(*each) for each in records), clock=clock)
+    assert logged_events(report, seen_at=9000, booted_at=9500, now=10_000) == events
