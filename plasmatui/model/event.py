@@ -20,6 +20,7 @@ from plasmatui.model.node import (
 )
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.power_report import ChassisFlag
+from plasmatui.model.switch_ports import SwitchPort
 from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power
@@ -157,6 +158,7 @@ class FactsSeen(msgspec.Struct, frozen=True, tag="facts"):
     identity: Identity | None = None
     system: SystemFacts | None = None
     workloads: tuple[WorkloadFacts, ...] | None = None
+    switch_ports: tuple[SwitchPort, ...] | None = None
 
 
 class LockChanged(msgspec.Struct, frozen=True, tag="lock"):

@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.model.switch_ports import SwitchPort
 from plasmatui.model.words import without_node
 
 BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
@@ -141,6 +142,7 @@ class NodeFacts(msgspec.Struct, frozen=True):
     identities: tuple[Identity, ...] = ()
     system: SystemFacts | None = None
     workloads: tuple[WorkloadFacts, ...] = ()
+    switch_ports: tuple[SwitchPort, ...] = ()
 
     def workload(self, service: str) -> WorkloadFacts | None:
         return next((each for each in self.workloads if each.service == service), None)

@@ -54,6 +54,7 @@ from plasmatui.report.merged_steps import merged as merged  # released under thi
 from plasmatui.report.operation import is_queued
 from plasmatui.report.operation_steps import after_early_failure, after_failure, recipe_after, run, while_running
 from plasmatui.report.outages import what_they_share
+from plasmatui.report.switch_ports import last_known_ports
 from plasmatui.report.treatments import by_finding, once, remedy_of, treatment_of
 
 ELECTION: Final = 20.0
@@ -221,6 +222,8 @@ class Situation:
             if len(nodes) > 1:
                 shared = what_they_share(states, self.states, self.nodes)
                 sentences[:1] = filter(None, (f"{fold(nodes)} fell silent together.", shared))
+            elif ports := last_known_ports(states[0]):
+                sentences.insert(1, ports)
             steps[outage] = ByHand(" ".join(sentences), treatment.recipe or DOWN, nodes)
         return steps
 

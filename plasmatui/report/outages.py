@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 
 from plasmatui.model.node import Node, NodeState
 from plasmatui.model.words import BmcStatus, Power
+from plasmatui.report.switch_ports import common_switches
 
 
 def what_they_share(silent: Sequence[NodeState], states: Mapping[str, NodeState], nodes: Mapping[str, Node]) -> str:
@@ -14,6 +15,7 @@ def what_they_share(silent: Sequence[NodeState], states: Mapping[str, NodeState]
     entries = [nodes[state.name] for state in silent if state.name in nodes]
     shared = [*_rack(entries), *_network(entries)]
     sentences = [f"They share {' and '.join(shared)}."] if shared else []
+    sentences += common_switches(silent)
     with_bmc = [state for state in silent if state.bmc.status is not BmcStatus.NONE]
     if with_bmc and all(state.bmc.finding for state in with_bmc):
         sentences.append("Their BMCs are silent too.")

@@ -21,9 +21,12 @@ from plasmatui.model.parts import Part
 from plasmatui.model.repairs import DOWN, FAILED_OPERATION, MISSING_STORAGE, REMEDIES, TREATMENTS, Treatment
 from plasmatui.model.words import BmcStatus
 from plasmatui.report.operation_steps import error_on, recipe_after, retry_of, run
+from plasmatui.report.switch_ports import last_known_ports
 
 MOST_RETURNS: Final = 3
 """A fault that was repaired so often within a day goes to a person when it returns."""
+
+_MAY_BE_CABLE: Final = (Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, Cause.LOGIN)
 
 
 def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
@@ -38,7 +41,10 @@ def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None
     explained = _explained_by_finding(state, cause, by_hand)
     if explained is None and failure is not None:
         explained = _explained_by_failure(cause, failure, by_hand, is_rented=is_rented)
-    return explained or _first_untried(state, cause, treatment)
+    step = explained or _first_untried(state, cause, treatment)
+    if cause in _MAY_BE_CABLE and isinstance(step, ByHand) and (ports := last_known_ports(state)):
+        return replace(step, what=f"{step.what} {ports}")
+    return step
 
 
 def _explained_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> ByHand | None:

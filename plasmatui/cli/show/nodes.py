@@ -31,6 +31,7 @@ from plasmatui.model.words import BmcStatus
 from plasmatui.report.conditions import works
 from plasmatui.report.next_steps import Situation
 from plasmatui.report.node import HEADER, row
+from plasmatui.report.switch_ports import ports_json
 
 _DISPENSABLE = ("WORKLOADS", "GEN", "ROLE", "LOAD", "TIME", "SYSTEM", "FINDINGS", "DETAIL")
 """Columns that a narrow terminal loses, in this order."""
@@ -191,6 +192,7 @@ def node_json(state: NodeState, situation: Situation | None = None) -> dict[str,
         "health": state.health,
         "flags": list(state.flags),
         "workloads": workloads_json(state),
+        "switch_ports": ports_json(state),
         "lock": None
         if state.lock is None
         else {

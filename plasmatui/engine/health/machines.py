@@ -19,6 +19,7 @@ from plasmatui.engine.health.expected import Expectations, disrupts_machine
 from plasmatui.engine.health.life_signs import LifeSignWatch
 from plasmatui.engine.health.part_faults import NodeParts, findings_of, from_earlier_version, with_reading
 from plasmatui.engine.health.restarts import Restarts
+from plasmatui.engine.health.switch_ports import SwitchPorts
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
@@ -85,6 +86,7 @@ class Machines:
         self.expectations = Expectations(store, memory)
         self.restarts = Restarts(store, memory)
         self.restarts.on_cause = self.judge
+        self.switch_ports = SwitchPorts(store, memory)
         self._attempts = Attempts(store, memory)
         self.signs = LifeSignWatch(store, memory, self.services_answer)
         self.signs.can_unlock = self._can_unlock
@@ -98,6 +100,7 @@ class Machines:
     def recall(self) -> None:
         """Show the stored findings without announcing them again: at the start, and after a rename."""
         self._attempts.recall()
+        self.switch_ports.recall()
         stored = self._memory.read(FOUND, _DECODER, ())
         for node, state in self._store.states.items():
             errors = stored.get(node, ())

@@ -44,6 +44,7 @@ from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, UNIT_FAIL
 from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.remote.apart import ask_apart, output_of
 from plasmatui.remote.facts import read_facts
+from plasmatui.remote.lldp import LLDP_ARGV, parse_ports
 from plasmatui.remote.units import is_ignored
 from plasmatui.storage.smart import PROBE_ARGV
 from plasmatui.text import clean_line
@@ -449,8 +450,9 @@ class SystemLooks:
         serving = {each.name for each in healthy if not self._machines.expectations.of(each).is_out_of_service}
         ports = needed_ports(inventory, node, voters_of(inventory, serving)) if node in inventory.nodes else []
         groups = self._groups_of(node)
-        programs = (USAGE_ARGV, probe_argv(ports), _joins_argv(groups), PROBE_ARGV, *QUESTIONS)
-        usage, reached, joins, smartctl, *answers = await ask_apart(host, programs)
+        programs = (USAGE_ARGV, probe_argv(ports), _joins_argv(groups), PROBE_ARGV, LLDP_ARGV, *QUESTIONS)
+        usage, reached, joins, smartctl, neighbours, *answers = await ask_apart(host, programs)
+        self._machines.switch_ports.take(node, parse_ports(output_of(neighbours)))
         examination = await self._examiner.examine(node, host, answers, state.boot_id)
         storage = examination.storage
         if state.kind is not SystemKind.INSTALLER and node in self._store.nodes:

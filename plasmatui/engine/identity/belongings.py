@@ -20,6 +20,7 @@ from plasmatui.engine.health.expected import COMMAND, LOGGED_IN, OFF, RESCUE, ST
 from plasmatui.engine.health.life_signs import LAST_SCREEN
 from plasmatui.engine.health.machines import FOUND, PARTS
 from plasmatui.engine.health.restarts import RESTARTS
+from plasmatui.engine.health.switch_ports import SWITCH_PORTS
 from plasmatui.engine.health.why_off import POWER_PAST
 from plasmatui.engine.identity.folders import (
     Owners,
@@ -75,6 +76,7 @@ _FOLLOWING: Final = (
     FOUND,
     PARTS,
     POWER_PAST,
+    SWITCH_PORTS,
     LOGGED_IN,
     NOTIFIED,
     SYSTEM,

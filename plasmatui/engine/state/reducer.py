@@ -91,6 +91,7 @@ def lasting(state: NodeState) -> tuple[object, ...]:
         tuple((finding.id, finding.severity, finding.since) for finding in state.findings),
         state.operation,
         _without_times(state.facts),
+        state.facts.switch_ports,
         tuple((each.service, each.state, bool(each.count)) for each in state.facts.workloads),  # not every pod
     )
 
@@ -183,6 +184,7 @@ def _facts(facts: NodeFacts, payload: FactsSeen) -> NodeFacts:
         identities=tuple(identities[source] for source in sorted(identities)),
         system=payload.system or facts.system,
         workloads=facts.workloads if payload.workloads is None else payload.workloads,
+        switch_ports=facts.switch_ports if payload.switch_ports is None else payload.switch_ports,
     )
 
 

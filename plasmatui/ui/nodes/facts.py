@@ -14,6 +14,7 @@ from plasmatui.report.finding import finding_lines, of_node, page_line
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.node import boot_words, lifecycle_words
 from plasmatui.report.standing import standing
+from plasmatui.report.switch_ports import port_words
 from plasmatui.report.systems import revision_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.health import lines as healthlines
@@ -131,6 +132,16 @@ def _disk_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
     return [("" if index else "disk health", disk_parts(disk)) for index, disk in enumerate(disks)]
 
 
+def _switch_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
+    rows: list[tuple[str, list[Part]]] = []
+    for port in context.store.state(name).facts.switch_ports:
+        parts: list[Part] = [(f"{port.interface}: {port_words(port)}", "")]
+        if port.unheard_since:
+            parts.append((f"  not heard since {units.moment(port.unheard_since, context.clock())}", "role-muted"))
+        rows.append(("" if rows else "switch", parts))
+    return rows
+
+
 def details(context: Context, name: str) -> list[TextLine]:
     """Return all details of a node: inventory, power, BMC with its circuit breaker, console, findings with cause and
     remedy."""
@@ -140,6 +151,7 @@ def details(context: Context, name: str) -> list[TextLine]:
         ("profile", [(node.profile or "-", ""), (" voter" if node.voter else "", "role-busy")]),
         ("MAC", [(", ".join(node.macs) or "-", "")]),
         ("addresses", [(f"provisioning {node.provisioning_ip or '-'}  production {node.production_ip or '-'}", "")]),
+        *_switch_rows(context, name),
         ("disks", [(", ".join(node.disks) or "-", "")]),
         *_disk_rows(context, name),
         ("rack", [(f"{node.rack or '-'} unit {node.unit if node.unit is not None else '-'}", "")]),

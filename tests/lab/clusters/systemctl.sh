@@ -13,7 +13,7 @@ is-system-running) echo running; exit ;;
 show) set -- $(ls "$dir/units") ;;
 esac
 for unit; do
-    case $unit in -*) continue ;; esac
+    case $unit in --quiet) exec >/dev/null; continue ;; -*) continue ;; esac
     [ -e "$dir/units/$unit" ] || [ "$verb" = is-active ] || exit 5
     case $verb in
     start)

@@ -52,7 +52,7 @@ def test_nodes_json(cli: Cli, engine: Served) -> None:
         "ok": True, "power": "on", "stage": None, "boot": None, "lifecycle": "enrolled", "health": "unknown",
         "flags": [], "lock": None, "notes": [], "operation": None, "findings": [], "error": None,
         "workloads": {}, "holds_system": False, "removed_from_raft": False, "verdict": "well", "faults": [],
-        "silenced": [], "next_step": None,
+        "silenced": [], "next_step": None, "switch_ports": [],
     }  # fmt: skip
     dead = outcome.json["nodes"]["node04"]
     assert (dead["ok"], dead["power"], dead["error"]) == (False, "unknown", DEAD)

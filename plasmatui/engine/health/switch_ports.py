@@ -1,0 +1,43 @@
+"""Keeps the switch ports of each node. They are stored, because they are needed when the node no longer answers."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from plasmatui.engine.state.store import Store
+from plasmatui.journal.memory import Memory
+from plasmatui.model.event import FactsSeen
+from plasmatui.model.switch_ports import SwitchPort, remembered
+
+SWITCH_PORTS: Final = "switch-ports:"
+"""Journal key prefix, before a node's name."""
+
+_DECODER: Final = msgspec.msgpack.Decoder(tuple[SwitchPort, ...])
+
+
+class SwitchPorts:
+    """See the module."""
+
+    def __init__(self, store: Store, memory: Memory) -> None:
+        self._store = store
+        self._memory = memory
+
+    def recall(self) -> None:
+        stored = self._memory.read(SWITCH_PORTS, _DECODER, ())
+        for node, state in self._store.states.items():
+            if (ports := stored.get(node, ())) != state.facts.switch_ports:
+                self._store.tell(node, "journal", FactsSeen(switch_ports=ports))
+
+    def take(self, node: str, heard: Sequence[SwitchPort]) -> None:
+        """Note the neighbours that a login has found."""
+        state = self._store.states.get(node)
+        if state is None:
+            return
+        ports = remembered(state.facts.switch_ports, heard, time.time())
+        if ports != state.facts.switch_ports:
+            self._memory.put(SWITCH_PORTS + node, msgspec.msgpack.encode(ports))
+            self._store.tell(node, "ssh", FactsSeen(switch_ports=ports))
