@@ -75,14 +75,23 @@ async def ask_traces(host: Host, boot_id: str, seen_ago: float, known_dump: floa
     periods = [(now - seen_ago - ROUNDING, now + ROUNDING) for now in _numbers(r"^(\d{1,12})$", clock)]
     for microseconds in _numbers(r'"__REALTIME_TIMESTAMP" ?: ?"(\d{1,18})"', last_entry):
         periods.append((microseconds / 1e6 - ROUNDING, microseconds / 1e6 + UNSYNCED + seen_ago))
-    was_reset = any(int(status) & CARD_RESET for status in _numbers(r"^(\d{1,9})$", boot_status))
     try:
         dump = await _ask_dump(host, periods, known_dump) if periods else None
     except CommandError as error:
         if error.id != "command-failed":  # as with a list that is too long
             raise
         dump = None
-    return Traces(dump, was_reset, max(_numbers(r"^(\d{1,12})\.", uptime), default=0.0))
+    return Traces(dump, _shows_reset(boot_status), max(_numbers(r"^(\d{1,12})\.", uptime), default=0.0))
+
+
+async def ask_watchdog_reset(host: Host) -> bool:
+    """Whether a watchdog reports that it has ended the previous boot. Many never do. Raises `CommandError`."""
+    (boot_status,) = await ask_apart(host, [_BOOT_STATUS_ARGV])
+    return _shows_reset(output_of(boot_status))
+
+
+def _shows_reset(boot_status: str) -> bool:
+    return any(int(status) & CARD_RESET for status in _numbers(r"^(\d{1,9})$", boot_status))
 
 
 def _numbers(pattern: str, output: str) -> list[float]:

@@ -7,10 +7,13 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
 from plasmatui.operations.runner.endings import EVIDENCE, NodeFailedError
 from plasmatui.operations.runner.facts import observe_system
+from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.crash_traces import ask_watchdog_reset
 from plasmatui.text import last_lines
 
 RESET: Final = "unordered-reset"
@@ -53,7 +56,17 @@ async def require_subject(work: NodeWork, subject: Subject, facts: SystemFacts |
 async def reset_error(work: NodeWork) -> NodeFailedError:
     """Return the error of a node that answers from a boot which this operation has not ordered."""
     text = f"{work.node} restarted unexpectedly while its system was being checked"
+    if await was_reset_by_watchdog(work):
+        text += ", because its watchdog has reset it"
     return NodeFailedError(RESET, text, await lines_before_boot(work))
+
+
+async def was_reset_by_watchdog(work: NodeWork) -> bool:
+    """This only explains a failure, so a node that does not answer is not asked again."""
+    try:
+        return await ask_watchdog_reset(system(work))
+    except CommandError:
+        return False
 
 
 async def lines_before_boot(work: NodeWork) -> tuple[str, ...]:

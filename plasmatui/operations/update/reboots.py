@@ -15,7 +15,7 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import RebootRule, Stage
 from plasmatui.nix import trials
-from plasmatui.operations.members.subject import Subject, lines_before_boot, reset_error
+from plasmatui.operations.members.subject import Subject, lines_before_boot, reset_error, was_reset_by_watchdog
 from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.running_command import require_command_ended
@@ -246,7 +246,10 @@ async def _check(work: NodeWork, change: Change) -> Subject:
         if left and all(left):  # on a mirror, only the GRUB that was started has cleared its own
             text = f"{work.node}: GRUB has not tried the new system. The machine may be booting from a copy of /boot"
             raise NodeFailedError("bootloader-failed", text, evidence)
-        text = f"{work.node} did not boot the new system, or restarted before that could be checked"
+        if await was_reset_by_watchdog(work):
+            text = f"{work.node} stopped in the trial boot of the new system, and its watchdog has reset it"
+        else:
+            text = f"{work.node} did not boot the new system, or restarted before that could be checked"
         raise NodeFailedError("generation-drift", text, (*evidence, *await lines_before_boot(work)))
     if facts.running != change.runs:
         await require_activated(work, await activate(work, change.runs, "test"), change.before)
