@@ -18,7 +18,7 @@ from plasmatui.storage.mount_origin import CRYPTTAB_ARGV, parse_crypttab
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
-DEVICES_ARGV: Final = ("lsblk", "--json", "--list", "--paths", "--output", "NAME,TYPE,FSTYPE,PKNAME")
+DEVICES_ARGV: Final = ("lsblk", "--json", "--list", "--paths", "--output", "NAME,KNAME,TYPE,FSTYPE,PKNAME")
 ZFS_KEYS_ARGV: Final = ("zfs", "list", "-H", "-o", "keystatus,keylocation")
 DUMP_ARGV: Final = ("cryptsetup", "luksDump", "--")
 
@@ -37,7 +37,10 @@ class Unlocking(Enum):
 
 
 class _Device(msgspec.Struct, frozen=True):
+    """`pkname` is the `kname` of its parent, such as /dev/dm-0 for a logical volume."""
+
     name: str
+    kname: str
     type: str
     fstype: str | None = None
     pkname: str | None = None
@@ -59,7 +62,7 @@ async def ask_unlocking(host: Host, in_initrd: Mapping[str, bool]) -> Unlocking:
     except (msgspec.DecodeError, RecursionError):
         return Unlocking.NOT_KNOWN
     has_key = {**in_initrd, **parse_crypttab(output_of(crypttab))}
-    luks = {device.name for device in devices if device.fstype == "crypto_LUKS"}
+    luks = {device.kname for device in devices if device.fstype == "crypto_LUKS"}
     found = {Unlocking.AUTOMATIC}
     without_key = []
     for device in devices:

@@ -94,6 +94,7 @@ async def test_check_that_gets_no_answer_leaves_the_exit_code(monkeypatch):
 # Lines of `cryptsetup luksDump`, with those of systemd's cryptsetup-token-systemd-tpm2.c.
 HEADER = "LUKS header information\nKeyslots:\n  0: luks2\nTokens:\n{}Digests:\n  0: pbkdf2\n"
 PLAIN = HEADER.format("")
+RANDOM_SWAP = {"name": "/dev/mapper/s", "kname": "/dev/dm-0", "type": "crypt", "fstype": "swap", "pkname": "/dev/sda3"}
 TPM = HEADER.format("  0: systemd-tpm2\n\ttpm2-pin:         false\n")
 
 
@@ -114,8 +115,8 @@ TPM = HEADER.format("  0: systemd-tpm2\n\ttpm2-pin:         false\n")
 )
 async def test_luks_volumes(monkeypatch, name, crypttab, header, expected):
     devices = [
-        {"name": "/dev/sda2", "type": "part", "fstype": "crypto_LUKS", "pkname": "/dev/sda"},
-        {"name": f"/dev/mapper/{name}", "type": "crypt", "fstype": "ext4", "pkname": "/dev/sda2"},
+        {"name": "/dev/mapper/vg-lv", "kname": "/dev/dm-0", "type": "lvm", "fstype": "crypto_LUKS"},
+        {"name": f"/dev/mapper/{name}", "kname": "/dev/dm-1", "type": "crypt", "fstype": "swap", "pkname": "/dev/dm-0"},
     ]
     assert await unlocking_of(monkeypatch, devices, cat=crypttab, cryptsetup=header) is expected
 
@@ -123,11 +124,7 @@ async def test_luks_volumes(monkeypatch, name, crypttab, header, expected):
 @pytest.mark.parametrize(
     ("devices", "zfs", "expected"),
     [
-        (
-            [{"name": "/dev/mapper/s", "type": "crypt", "fstype": "swap", "pkname": "/dev/sda3"}],
-            "",
-            Unlocking.AUTOMATIC,
-        ),
+        ([RANDOM_SWAP], "", Unlocking.AUTOMATIC),
         ([], "-\tnone\navailable\tprompt\n", Unlocking.ZFS_PASSPHRASE),
         ([], "unavailable\tprompt\navailable\tfile:///key\n", Unlocking.AUTOMATIC),
         ([], None, Unlocking.NOT_KNOWN),
