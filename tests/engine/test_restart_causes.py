@@ -38,6 +38,7 @@ def test_flood_of_long_lines_stays_short():
     assert len("".join(lines)) < 1000
 
 
+DATE = 1_800_000_000
 MAINS, ECC = PowerEvent.MAINS_LOST, PowerEvent.MEMORY_ERROR
 
 
@@ -50,10 +51,12 @@ MAINS, ECC = PowerEvent.MAINS_LOST, PowerEvent.MEMORY_ERROR
         ([(ECC, 9100), (MAINS, 509_200)], 510_000, (MAINS,)),  # its clock is ahead
         ([(ECC, 30), (ECC, 9100), (MAINS, 20)], 800, (MAINS,)),  # it counts from each start of the BMC
         ([(ECC, 300), (MAINS, 20)], 800, (MAINS,)),
-        ([(MAINS, 9200)], None, ()),
+        ([(MAINS, DATE + 9200), (ECC, 20)], DATE + 10_000, (MAINS,)),  # it has learnt the date since
+        ([(MAINS, DATE + 9200)], 20, (MAINS,)),  # it has lost the date
+        ([(MAINS, DATE + 8900)], None, ()),
         ([(MAINS, None)], 10_000, ()),
     ],
 )
 def test_record_counts_only_between_the_last_login_and_the_boot(records, clock, events):
     report = PowerReport(records=tuple(PowerRecord(*each) for each in records), clock=clock)
-    assert logged_events(report, seen_at=9000, booted_at=9500, now=10_000) == events
+    assert logged_events(report, seen_at=DATE + 9000, booted_at=DATE + 9500, now=DATE + 10_000) == events

@@ -161,6 +161,13 @@ async def test_after_a_reported_outage_only_an_unreported_fault_is_news(
     assert await site.findings_after_login("b") == ["restarted"] * is_news
 
 
+async def test_lost_mains_is_noted_after_its_reported_outage(site):
+    site.observe(findings=["node-down"])
+    site.logged = [PowerEvent.MAINS_LOST]
+    await site.findings_after_login("b")
+    assert "its BMC has logged a loss of mains power" in site.store.snapshot().events[-1].text
+
+
 async def test_traces_are_read_once_and_only_since_the_last_login(site):
     site.traces.return_value = PANIC
     await asyncio.sleep(5000)

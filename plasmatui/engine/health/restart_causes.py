@@ -22,6 +22,9 @@ LAST_LINES: Final = 500
 EARLIER_LINES: Final = 2
 """Lines that are shown beside the panic's own."""
 
+PRE_INIT: Final = 0x20000000
+"""Stamps up to this count from the start of a BMC that does not know the date yet (IPMI 2.0, section 37.1)."""
+
 _OF_KERNEL: Final = re.compile(r"^<[0-7]>(?:\[ *(\d{1,12}\.\d{1,9})\])?(?:\[ *[TC]\d+\])? ?(.*)", re.MULTILINE)
 """Level, time, caller and text of a line (print_prefix in kernel/printk/printk.c). Programs have higher levels."""
 
@@ -65,14 +68,19 @@ class BootEnd(msgspec.Struct, frozen=True):
         has_fault = self.has_panicked or self.traces.was_reset_by_watchdog or not _FAULTS.keys().isdisjoint(self.logged)
         return has_fault and not self.console_panic
 
+    @property
+    def logged_causes(self) -> list[str]:
+        words = _FAULTS | _OF_POWER
+        return [f"its BMC has logged {words[event]}" for event in dict.fromkeys(self.logged) if event in words]
+
     def evidence(self) -> tuple[str, ...]:
         """Return the decisive line first. An oops without a panic is shown, but need not have ended the boot."""
-        dump, words = self.traces.dump, _FAULTS | _OF_POWER
+        dump = self.traces.dump
         of_dump = [] if dump is None else [f"pstore: {line}" for line in decisive_lines(dump)]
         causes = [clean_line(self.console_panic, 300)] if self.console_panic else []
         if dump is not None and dump.is_panic:
             causes += of_dump
-        causes += [f"its BMC has logged {words[event]}" for event in self.logged if event in words]
+        causes += self.logged_causes
         if self.traces.was_reset_by_watchdog:
             causes.append("its watchdog reports that it has reset the machine")
         console = [f"console: {line}" for line in self.console]
@@ -100,9 +108,11 @@ def logged_events(report: PowerReport, seen_at: float, booted_at: float, now: fl
     events: list[PowerEvent] = []
     following = now
     for record in reversed(report.records):
-        at = outages.moment(record, report, now)
+        if record.stamp is None or record.stamp <= PRE_INIT < (report.clock or 0):
+            continue  # it may be of any day
+        at = outages.moment(record, report, now) or record.stamp  # a BMC may lose its clock along with its mains
         # A record that seems newer than the one after it was written before the BMC's clock was set back.
-        if at is None or not seen_at - outages.ROUNDING <= at <= following + outages.ROUNDING:
+        if not seen_at - outages.ROUNDING <= at <= following + outages.ROUNDING:
             break
         following = at
         if at <= booted_at + outages.LOGGED_WITHIN:

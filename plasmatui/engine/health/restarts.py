@@ -222,6 +222,8 @@ class Restarts:
             self._save(node, replace(self._record(node), evidence=end.evidence()))
         elif end.has_unreported_fault:
             self._save(node, _with_restart(self._record(node), end.evidence(), had_own_alert=False))
+        elif end.logged_causes:
+            self._store.note(f"it has restarted without a shutdown; {'; '.join(end.logged_causes)}", node)
         self.on_cause(node)
 
     async def wait(self, node: str) -> None:
