@@ -1,5 +1,6 @@
 """What fails the health gate, and after how long it decides."""
 
+import asyncio
 import time
 from dataclasses import replace
 from unittest.mock import AsyncMock
@@ -88,6 +89,7 @@ class Gate(StepWork):
     def __init__(self, monkeypatch):
         super().__init__()
         self.readings, self.checks, self.endings, self.began = {}, [], Endings(crashes=1), 0.0
+        self.answers_after = 0.0
         self.policy = self.site.inventory().policy
         self.policy.check, self.site.inventory().ignore_sensors, self.site.inventory().services = "", {}, {}
         self.host = AsyncMock(**{"run.return_value": Completed(1)})
@@ -105,6 +107,8 @@ class Gate(StepWork):
     async def _sample(self, _, __, units=None):
         assert self.seconds < 1000, "the gate does not end"
         found = self.readings[max(at for at in self.readings if at <= self.seconds)]
+        if self.answers_after:
+            await asyncio.sleep(self.answers_after)
         return replace(found, units=units or found.units)
 
     async def _endings(self, _, __, restarts, earlier):
@@ -155,6 +159,13 @@ def work(monkeypatch):
 async def test_gate_decides_as_soon_as_it_can(work, readings, options, passes, seconds):
     assert (await work.wait(readings, **options) is None) is passes
     assert seconds <= work.seconds <= seconds + 2 * gate.MAX_INTERVAL
+
+
+@pytest.mark.parametrize("soak", range(15, 21))
+async def test_soak_that_ends_during_a_slow_sample_does_not_pass_on_an_earlier_reading_of_the_units(work, soak):
+    work.answers_after = 2.0
+    failure = await work.wait({0: WELL, 10: FAILED_JOB}, soak=soak)
+    assert "unit job has failed" in failure.message
 
 
 @pytest.mark.parametrize("endings", [Endings(has_good_run=True), Endings()])
