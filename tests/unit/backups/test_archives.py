@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import hashlib
 import io
 import os
@@ -126,10 +127,20 @@ def test_nothing_is_written_through_a_link_of_the_archive(tmp_path: Path) -> Non
             verify_part(tmp_path, archive(tmp_path, link, second, third, member(f"chainfire/{name}/shadow")), quiet)
 
 
-def test_an_archive_that_lacks_its_directory_is_refused(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "members",
+    [
+        [],
+        [member("chainfire/x")],
+        [member("chainfire/x", tarfile.DIRTYPE)],
+        [member("chainfire", tarfile.SYMTYPE, "/etc")],
+    ],
+)
+def test_an_archive_that_lacks_its_directory_is_refused(tmp_path: Path, members: list[tarfile.TarInfo]) -> None:
     path = tmp_path / "chainfire.tar.gz"
     with tarfile.open(path, "w:gz") as made:
-        made.addfile(member("chainfire/x"))
+        for each in members:
+            made.addfile(each)
     with pytest.raises(BackupError, match="does not begin with the directory"):
         verify_part(tmp_path, part_of(path), quiet)
 
@@ -170,6 +181,35 @@ def test_a_cut_archive_is_found_whatever_the_sum_says(tmp_path: Path, codec: str
         verify_part(tmp_path, part_of(path), quiet)
 
 
+@pytest.mark.parametrize("codec", CODECS)
+def test_damage_from_before_the_sum_was_taken_is_found_by_the_compressor(tmp_path: Path, codec: str) -> None:
+    (tmp_path / "chainfire").mkdir()
+    (tmp_path / "chainfire" / "log").write_bytes(b"entry" * 1000)
+    argv = create_argv(str(tmp_path / "chainfire"), codec)
+    made = bytearray(subprocess.run(argv, capture_output=True, check=True).stdout)
+    made[-1] ^= 1  # both formats end with a check of their content, behind the end of the tar archive
+    path = tmp_path / f"chainfire.tar.{'zst' if codec == 'zstd' else 'gz'}"
+    path.write_bytes(made)
+    with pytest.raises(BackupError):
+        verify_part(tmp_path, part_of(path), quiet)
+
+
+def test_a_snapshot_of_consul_is_checked_by_its_gzip_trailer(tmp_path: Path) -> None:
+    path, whole = tmp_path / "consul.snapshot", gzip.compress(b"state" * 1000)
+    path.write_bytes(whole)
+    assert verify_part(tmp_path, part_of(path), quiet).bytes == len(whole)
+    path.write_bytes(whole[:-1])
+    with pytest.raises(BackupError, match="not a complete archive"):
+        verify_part(tmp_path, part_of(path), quiet)
+
+
+def test_a_fifo_may_be_restored_but_no_sparse_file(tmp_path: Path) -> None:
+    part = archive(tmp_path, member("chainfire/control", tarfile.FIFOTYPE))
+    assert verify_part(tmp_path, part, quiet).members[1].kind == "fifo"
+    with pytest.raises(BackupError, match="is a sparse file"):
+        verify_part(tmp_path, archive(tmp_path, member("chainfire/holes", tarfile.GNUTYPE_SPARSE)), quiet)
+
+
 # What backups say of themselves
 
 
@@ -203,6 +243,10 @@ def test_a_node_without_manifest_makes_a_backup_partial(tmp_path: Path) -> None:
         (lambda text: text.replace('"prod"', '"other"'), "belongs to the node node01 of the cluster other"),
         (lambda text: text.replace('"chainfire.tar.gz"', '"../../x.tar.gz"'), "names no archive"),
         (lambda text: text.replace('"/var/lib/chainfire"', '"/"'), "is not a directory of a node"),
+        (lambda text: text.replace('"/var/lib/chainfire"', '"var/lib"'), "is not a directory of a node"),
+        (lambda text: text.replace('"/var/lib/chainfire"', '"/var/../etc"'), "is not a directory of a node"),
+        (lambda text: text.replace('"chainfire', '"../chainfire'), "'../chainfire' is not a name"),
+        (lambda text: text.replace("0" * 64, "0" * 63), "names no archive"),
         (lambda text: text.replace('"version": 1', '"version": 2'), "version 2"),
         (lambda text: text[:40], "manifest.json"),
     ],

@@ -1,0 +1,72 @@
+"""What a backup leaves in a node's directory: when it ends well, when it fails, and when it is resumed."""
+
+import hashlib
+import shutil
+
+import pytest
+
+from plasmatui.backups.manifest import Head, Part, read_json, write_json
+from plasmatui.backups.writer import ArchiveWriter, begin, entry, free_bytes, remove_entries
+
+WHEN = "2026-11-28T04:30:00+00:00"
+HEAD = Head("prod", "monday", WHEN, ("node01",), live=False, secrets=False)
+FILE = "etcd.tar.gz"
+
+
+def contents(directory):
+    return {path.name: path.read_bytes() for path in directory.iterdir()}
+
+
+async def test_archive_gets_its_name_only_when_it_is_complete(tmp_path):
+    writer = ArchiveWriter(tmp_path, FILE)
+    await writer.write(b"first, ")
+    await writer.write(b"second")
+    assert not (tmp_path / FILE).exists()
+    writer.finish()
+    writer.discard()
+    assert contents(tmp_path) == {FILE: b"first, second"}
+    assert (writer.bytes, writer.sha256) == (13, hashlib.sha256(b"first, second").hexdigest())
+    assert (tmp_path / FILE).stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("before", [{}, {FILE: b"an earlier archive"}])
+async def test_failed_archive_leaves_the_directory_as_it_was(tmp_path, before):
+    for name, data in before.items():
+        (tmp_path / name).write_bytes(data)
+    writer = ArchiveWriter(tmp_path, FILE)
+    await writer.write(b"half")
+    writer.discard()
+    assert contents(tmp_path) == before
+
+
+def test_resumed_backup_keeps_its_head_and_loses_only_incomplete_archives(tmp_path):
+    place = begin(tmp_path, HEAD, "node01")
+    (place / FILE).write_bytes(b"whole")
+    (place / "flaredb.tar.gz.part").write_bytes(b"half")
+    begin(tmp_path, Head("prod", "monday", "2026-11-28T05:00:00+00:00", ("node01",), False, False), "node01")
+    assert contents(place) == {FILE: b"whole"}
+    assert read_json(tmp_path / "backup.json", Head) == HEAD
+
+
+@pytest.mark.parametrize(
+    ("has_entry", "archive", "is_complete"),
+    [(True, b"whole", True), (True, b"who", False), (True, None, False), (False, b"whole", False)],
+)
+def test_resumed_backup_skips_a_service_only_if_its_archive_is_complete(tmp_path, has_entry, archive, is_complete):
+    part = Part("etcd", "/var/lib/etcd", "etcd.service", FILE, 5, "0" * 64, 0, True, WHEN, WHEN)
+    if has_entry:
+        write_json(tmp_path / "etcd.json", part)
+    if archive:
+        (tmp_path / FILE).write_bytes(archive)
+    assert entry(tmp_path, "etcd") == (part if is_complete else None)
+
+
+def test_manifest_and_archives_outlast_the_entries(tmp_path):
+    for name in ("manifest.json", "etcd.json", FILE):
+        (tmp_path / name).touch()
+    remove_entries(tmp_path)
+    assert contents(tmp_path).keys() == {"manifest.json", FILE}
+
+
+def test_free_space_is_known_before_the_directory_exists(tmp_path):
+    assert 0 < free_bytes(tmp_path / "backups" / "monday") <= shutil.disk_usage(tmp_path).total
