@@ -124,6 +124,26 @@ def test_nothing_is_replaced_unless_asked_and_then_the_old_one_is_kept(inventory
     handshake(directory, "node01", "localhost")
 
 
+@pytest.mark.parametrize("replacement", [None, "node02/node02-key.pem"], ids=["missing", "of another node"])
+def test_a_certificate_without_its_key_is_named_in_the_plan(inventory: Inventory, replacement: str | None) -> None:
+    directory = issued(inventory).directory
+    key = directory / "node01/node01-key.pem"
+    key.unlink()
+    if replacement:
+        key.write_bytes((directory / replacement).read_bytes())
+    _, damaged, sound = make_plan(inventory, NODES, renew=False).items
+    assert damaged.text.endswith("without its node01-key.pem; --renew issues another")
+    assert "--renew" not in sound.text
+
+
+def test_a_node_certificate_in_the_place_of_the_ca_signs_nothing(inventory: Inventory) -> None:
+    directory = issued(inventory).directory
+    for part in ("cert", "key"):
+        (directory / f"_ca/ca-{part}.pem").write_bytes((directory / f"node01/node01-{part}.pem").read_bytes())
+    with pytest.raises(IssueError, match="is no CA"):
+        issued(inventory, renew=True)
+
+
 def test_a_passphrase_guards_the_ca(inventory: Inventory, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("CA_WORD", "hunter2")
     issued(inventory, ("node01",), secret=Secret(env="CA_WORD"))
@@ -222,7 +242,10 @@ def test_provisioning_key(inventory: Inventory, tmp_path: Path, capsys: pytest.C
     found = read_key(str(key))
     assert (found.kind, found.problem) == ("ssh-ed25519", "")
     assert found.fingerprint.startswith("SHA256:")
+    assert found.comment.startswith("ops")
     assert "\x1b" not in found.comment
+    key.chmod(0o640)
+    assert "chmod 600" in read_key(str(key)).problem
     steps = rotation(inventory, NODES, "node[01-02]")
     assert any("Permission denied" in step.proof for step in steps)
     assert run(["-i", str(inventory.path), "sshkeys", "plan", "node01"]) == 0
@@ -274,7 +297,10 @@ def test_a_pair_that_does_not_fit_is_none(inventory: Inventory) -> None:
     assert "does not name node02.example.com" in rotate.faults(inventory, "node02", pair)[0]
     assert "was not issued by" in rotate.faults(inventory, "node01", replace(pair, ca=other.certificate))[0]
     assert rotate.faults(inventory, "node01", replace(pair, certificate=b"nothing")) != ()
-    (rotate.staged_at(inventory, "node01") / "node01-key.pem").unlink()
+    key = rotate.staged_at(inventory, "node01") / "node01-key.pem"
+    key.unlink()
+    assert rotate.staged(inventory, "node01") is None
+    key.write_bytes(other.key)
     assert rotate.staged(inventory, "node01") is None
 
 
