@@ -78,3 +78,39 @@ async def test_a_log_is_read_again_only_if_it_has_grown_and_never_in_part():
     refused.add(4)
     with pytest.raises(BmcError):
         await log.records()
+
+
+def failing_log(error):
+    async def ask(_, __):
+        raise error
+
+    return EventLog(ask)
+
+
+@pytest.mark.parametrize("id_", ["unsupported", "rejected"])
+async def test_a_bmc_without_a_log_has_no_records_and_no_clock(id_):
+    log = failing_log(BmcError(id_, "invalid command"))
+    assert (await log.records(), await log.clock()) == ([], None)
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        BmcError("bmc-unreachable", "silent"),
+        BmcError("bmc-auth", "denied"),
+        BmcError("rejected", "busy", temporary=True),
+    ],
+    ids=lambda error: error.message,
+)
+async def test_a_log_that_cannot_be_read_now_is_not_an_empty_log(error):
+    """An empty log would hide the overheating that forbids switching the machine on."""
+    with pytest.raises(BmcError, match=error.message):
+        await failing_log(error).records()
+
+
+async def test_a_log_whose_records_form_a_circle_is_refused():
+    async def ask(_, __):
+        return b"\x01\x00" + bytes(16)
+
+    with pytest.raises(BmcError, match="has more than"):
+        await EventLog(ask).records()

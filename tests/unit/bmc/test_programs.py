@@ -31,6 +31,8 @@ NO_COMMANDS = PowerCommands((), (), ())
         ("Chassis Power is on\n", 0, Power.ON),  # ipmitool
         ("VM is not running\n", 0, Power.OFF),
         ("inactive\n", 3, Power.OFF),  # systemctl is-active
+        ("running\n", 1, Power.ON),
+        ("error: no program is running on the plug\n", 1, Power.UNKNOWN),
         ("", 0, Power.ON),  # test, pgrep > /dev/null
         ("", 1, Power.OFF),
         ("", 2, Power.UNKNOWN),
@@ -52,6 +54,19 @@ def test_words_of_the_inventory_count_first() -> None:
         Power.OFF,
         Power.UNKNOWN,
     ]
+
+
+@pytest.mark.parametrize(
+    ("words", "said", "code", "power"),
+    [
+        ({"is_off": "standby"}, "standby", 1, Power.OFF),
+        ({"is_off": "standby"}, "working", 0, Power.ON),
+        ({"is_off": "standby"}, "no route to the plug", 1, Power.UNKNOWN),
+        ({"is_on": "working", "is_off": "standby"}, "1 working, 2 standby", 0, Power.UNKNOWN),
+    ],
+)
+def test_a_missing_word_counts_only_if_the_program_succeeds(words, said, code, power) -> None:
+    assert read_state(PowerCommands((), (), (), **words), code, said) is power
 
 
 def power(tmp_path: Path, **more: tuple[str, ...]) -> ProgramPower:

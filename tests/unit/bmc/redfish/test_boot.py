@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.redfish.boot import ENABLED, MODE, TARGET
+from plasmatui.bmc.redfish.boot import ENABLED, MODE, TARGET, Override, changes
 from plasmatui.model.bmc import BootDevice, Device
 from tests.unit.bmc.redfish.conftest import Make
 from tests.unit.bmc.redfish.stub import SYSTEM, Asked, Reply, Stub, error
@@ -201,3 +201,17 @@ async def test_a_user_who_may_not_is_not_asked_for_again(stub: Stub, make: Make)
     with pytest.raises(BmcError):
         await make().set_boot_device(NONE)
     assert len(stub.seen("PATCH")) == 1
+
+
+@pytest.mark.parametrize(
+    ("device", "targets", "sent"),
+    [
+        (Device.DISK, ("Pxe", "Hdd", "Cd", "UsbCd"), "Hdd"),
+        (Device.PXE, ("Pxe", "Hdd", "Cd", "UsbCd"), "Pxe"),
+        (Device.CD, ("Pxe", "Hdd", "Cd", "UsbCd"), "UsbCd"),
+        (Device.CD, ("Pxe", "Hdd", "Cd"), "Cd"),
+    ],
+)
+def test_the_quirk_usb_cd_changes_only_a_boot_from_cd(device, targets, sent) -> None:
+    ways = changes(BootDevice(device), Override(targets=targets, usb_cd=True))
+    assert {way["Boot"][TARGET] for way in ways} == {sent}

@@ -16,6 +16,7 @@ import pytest
 
 from plasmatui.pxe.images.check import check_boot_script, check_image, check_version
 from plasmatui.pxe.images.publishing import NotBootableError, activate, deploy, locked, rollback
+from plasmatui.pxe.images.stock import describe
 from plasmatui.pxe.images.store import Activation, Store, StoreError, active_at, script_of, split_name, version_of_path
 from plasmatui.pxe.render.netboot import Netboot, parse_netboot
 from plasmatui.pxe.service.files import Images
@@ -133,6 +134,27 @@ def test_what_cannot_boot_is_not_deployed(store: Store, tmp_path: Path) -> None:
     with pytest.raises(NotBootableError, match="bzImage is missing"):
         deploy(store, source)
     assert not store.root.exists()
+
+
+@pytest.mark.parametrize("first_line", ["", "#!/bin/sh"])
+def test_a_script_that_ipxe_would_not_run_is_not_deployed(store: Store, tmp_path: Path, first_line: str) -> None:
+    source = write_image(tmp_path / "worker")
+    (source / "netboot.ipxe").write_text(script(TOPLEVEL).replace("#!ipxe", first_line))
+    with pytest.raises(NotBootableError):
+        deploy(store, source, reserve=0)
+    assert store.active() == {}
+
+
+def test_a_rollback_is_proposed_only_for_a_damaged_active_version(store: Store, tmp_path: Path) -> None:
+    old, active = (deployed(store, tmp_path / "worker", size) for size in (5000, 6000))
+
+    def fix(name: str, previous: str) -> str:
+        return describe(store.find(name), {}, {}, previous).fix.removeprefix("plasmatui images ")
+
+    assert (fix(active, old), fix(old, old)) == (f"verify {active}", f"activate {old}")
+    for name in (old, active):
+        (store.root / "versions" / name / "initrd").unlink()
+    assert (fix(active, old), fix(active, ""), fix(old, old)) == ("rollback worker", "deploy worker", "deploy worker")
 
 
 def test_no_room_is_said_before_anything_is_copied(store: Store, tmp_path: Path) -> None:
