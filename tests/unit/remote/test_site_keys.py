@@ -8,6 +8,7 @@ import shutil
 import pytest
 
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.renames import machines_of
 from plasmatui.remote import installed_keys
 from plasmatui.remote.installed_keys import HostKeyFile
 from tests.unit.remote.rig import another_key
@@ -131,3 +132,14 @@ async def test_a_merge_conflict_is_reported_with_its_line_and_stops_no_login(tmp
     await keys.store()
     assert (keys.keys("a"), keys.keys("b"), file.read_text()) == ((expected,), (A,), text)
     assert "known_hosts:2 has a conflict marker" in keys.problem()
+
+
+async def test_key_of_a_machine_that_has_lost_its_name_is_set_aside_with_its_date(tmp_path):
+    keys = keys_of(tmp_path)
+    await keys.replace("a", [A])
+    file = tmp_path / "site/inventory.known_hosts"
+    (dated,) = (line for line in file.read_text().splitlines() if line.startswith("#changed a "))
+    await keys.follow({"a": "a.former"}, machines_of(keys_of(tmp_path, f"a: {SECOND}").inventory))
+    restarted = HostKeyFile(keys.path)
+    assert (restarted.keys("a"), restarted.keys("a.former")) == ((), (A,))
+    assert dated.replace(" a ", " a.former ") in keys.path.read_text().splitlines()
