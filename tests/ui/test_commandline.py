@@ -186,6 +186,7 @@ async def test_the_repairs_are_found_by_their_plain_names(cockpit):
         "locate": "nodes.identify",
         "serial": "nodes.console",
         **dict.fromkeys(("firmware", "apt", "maintenance"), "nodes.reboot"),
+        "bios setup": "nodes.bootdev",
         "legend": "global.legend",
     }
     async with cockpit() as ui:

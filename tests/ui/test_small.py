@@ -6,6 +6,8 @@ import msgspec
 import pytest
 from textual.notifications import Notification, Notifications
 
+from plasmatui.model.bmc import BootDevice, Device
+from plasmatui.model.operation import BootDeviceOrder
 from plasmatui.model.words import Lifecycle
 from plasmatui.paths import state_root
 from plasmatui.ui import themes
@@ -20,6 +22,15 @@ async def test_all_that_can_be_chosen_for_a_boot_is_in_sight_at_80_columns(cockp
         assert "u boot mode: unchanged" in ui.text()
         await ui.press("u")
         assert "u boot mode: uefi" in ui.text()
+
+
+async def test_the_boot_dialog_offers_the_bios_setup(rack_cockpit) -> None:
+    async with rack_cockpit((80, 24), nodes=1, on=0) as ui:
+        await ui.press("B")
+        assert "BIOS setup" in ui.text()
+        await ui.plan("b")
+        record = await ui.start("y")
+        assert record.order == BootDeviceOrder(BootDevice(Device.BIOS))
 
 
 async def test_the_finder_explains_the_selected_action(cockpit) -> None:

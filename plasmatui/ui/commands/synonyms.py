@@ -8,7 +8,7 @@ SYNONYMS = {
     "all": "menu actions",
     "back": "close",
     "backup": "save snapshot",
-    "bootdev": "pxe disk bios override",
+    "bootdev": "pxe disk bios uefi setup menu override",
     "boot": "netboot pxe start",
     "cancel": "stop abort kill",
     "certs": "tls renew",

@@ -10,7 +10,16 @@ from textual.widget import Widget
 from textual.widgets import Input
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.operation import PowerOrder, RebootOrder, ReplaceOrder, ReprovisionOrder, RollbackOrder
+from plasmatui.model.bmc import Device
+from plasmatui.model.operation import (
+    BootDeviceOrder,
+    BootOrder,
+    PowerOrder,
+    RebootOrder,
+    ReplaceOrder,
+    ReprovisionOrder,
+    RollbackOrder,
+)
 from plasmatui.model.order import Act, BaseOrder, Setting, command_line, filled, settings
 from plasmatui.model.orders import ORDERS, orders_of
 from plasmatui.model.words import Power, PowerAction
@@ -47,6 +56,13 @@ _REBOOT: Final = Variant(
     "b", "reboot", RebootOrder, note="Move its work away, run your command if any, restart it, and check it."
 )
 _OF_MEMBERS: Final = (Variant("r", "drain and reinstall", ReprovisionOrder), Variant("x", "replace", ReplaceOrder))
+_SETUP: Final = Variant(
+    "b",
+    "BIOS setup, at the next boot",
+    BootDeviceOrder,
+    {("boot", "device"): Device.BIOS},
+    "This only sets the boot device. Then restart the machine, and open its console.",
+)
 _POWER_NOTES: Final = {
     PowerAction.ON: "Switch it on.",
     PowerAction.OFF: "Cut the power at once.",
@@ -188,6 +204,10 @@ class ActDialog(OrderDialog):
         ]
         if kinds[0] is PowerOrder:
             return [_REBOOT, *variants], first.option.chosen + (first.option.chosen >= 0)
+        if kinds[0] is BootOrder:
+            others = (each for each in self._choices(_SETUP.kind) if each.path not in _SETUP.values)
+            self.choices[_SETUP.kind] = list(others)
+            variants.append(_SETUP)
         return variants, first.option.chosen
 
     def _choices(self, kind: type[BaseOrder]) -> list[Choice]:
