@@ -66,6 +66,8 @@ class Context(Struct, eq=False):
     searches: list[str] = field(default_factory=list)
     filters: dict[str, str] = field(default_factory=dict)
     notices: deque[Notice] = field(default_factory=lambda: deque(maxlen=KEPT))
+    tiles: int = 4
+    """The number of consoles side by side that the user has chosen."""
     _problems: tuple[int, list[Problem]] = field(default_factory=lambda: (-1, []))
     _situation: tuple[tuple[int, int], Situation] | None = None
     _tally: Tally = field(default_factory=Tally)

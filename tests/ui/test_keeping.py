@@ -34,6 +34,22 @@ async def test_the_screen_comes_back_to_where_it_was_left(cockpit, tmp_path: Pat
         assert not ui.context.marks, "what an order goes to is chosen anew"
 
 
+async def test_the_chosen_number_of_consoles_comes_back(cockpit, tmp_path: Path) -> None:
+    keep = tmp_path / "screen.json"
+
+    def tiles(ui):
+        return sum(tile.node is not None for tile in ui.main.view.tiles)
+
+    async with cockpit(keep=keep) as ui:
+        await ui.press("2", "t")
+        ui.app.exit()
+    for count in (6, 4):
+        async with cockpit(keep=keep) as ui:
+            await ui.settle(lambda ui=ui: ui.main.view_name == "consoles" and tiles(ui))
+            assert tiles(ui) == count
+        write(keep, Kept("consoles", tiles=5))  # no layout of this version
+
+
 async def test_a_node_that_is_gone_leaves_the_screen_at_the_nodes(cockpit, tmp_path: Path) -> None:
     keep = tmp_path / "screen.json"
     write(keep, Kept("node", "node99", "boot", order="colour"))

@@ -47,6 +47,8 @@ class ConsolesView(View):
         self._came = asyncio.Event()
 
     def compose(self) -> ComposeResult:
+        if self.context.tiles in LAYOUTS:
+            self.layout_size = self.context.tiles
         self.tiles = [Tile() for _ in range(LAYOUTS[-1])]
         yield Container(*(tile.console for tile in self.tiles), id="tiles")
 
@@ -288,6 +290,7 @@ class ConsolesView(View):
         name = self.tile.node
         self.zoomed = False
         self.layout_size = LAYOUTS[(LAYOUTS.index(self.layout_size) + 1) % len(LAYOUTS)]
+        self.context.tiles = self.layout_size
         names = self.names()
         place = names.index(name) if name in names else 0
         self.first = place - place % self.layout_size

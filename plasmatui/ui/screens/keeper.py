@@ -39,6 +39,7 @@ class Keeper:
         self._app = app_of(main.app)
         main.context.history[:0] = self._kept.history
         main.context.filters |= self._kept.filters
+        main.context.tiles = self._kept.tiles
         main.bell.way = self._kept.notify
         if self._kept.theme and not main.context.options.theme:
             self._app.set_theme(self._kept.theme)
@@ -117,4 +118,5 @@ class Keeper:
             nodes.as_table,
             nodes.grouping,
             self._seen,
+            context.tiles,
         )

@@ -19,7 +19,8 @@ from plasmatui.ui.nodes.columns import BY_ID
 
 class Kept(msgspec.Struct, frozen=True, omit_defaults=True):
     """The stored state. `theme`: set by `:theme`; `pane`: False hides the panes; `filters`: saved filters
-    by name; `notify`: the setting of `:notify`; `seen`: Unix seconds of the last thing that the screen learnt."""
+    by name; `notify`: the setting of `:notify`; `seen`: Unix seconds of the last thing that the screen learnt;
+    `tiles`: the consoles side by side that the user has chosen."""
 
     view: str = "nodes"
     node: str = ""
@@ -36,6 +37,7 @@ class Kept(msgspec.Struct, frozen=True, omit_defaults=True):
     table: bool = False
     grouping: str = "rack"
     seen: float = 0.0
+    tiles: int = 4
 
 
 def read(path: Path | None) -> Kept:
