@@ -233,6 +233,18 @@ async def test_what_a_machine_said_stays_above_why_its_console_is_closed(cockpit
         assert "login:" in ui.text()
 
 
+@pytest.mark.parametrize("is_menu", [True, False])
+async def test_the_narrow_console_of_view_1_cuts_a_menu_that_is_painted_row_by_row_and_wraps_lines(cockpit, is_menu):
+    rows = [f"item {row}".ljust(60) + f"value {row}".ljust(20 if is_menu else 0) for row in range(1, 6)]
+    world = FakeWorld()
+    world.recording = {"node01": "".join(f"\x1b[{row};1H{text}" for row, text in enumerate(rows, 1)).encode()}
+    async with cockpit(world, size=(120, 40), grid=True) as ui:
+        await ui.settle(lambda: "item 5" in ui.text())
+        if is_menu:
+            await ui.settle(lambda: "c whole screen" in ui.text())
+        assert ("value 5" in ui.text(), "c whole screen" in ui.text()) == (not is_menu, is_menu)
+
+
 async def test_a_narrow_tile_wraps_lines_and_pans_menus(cockpit) -> None:
     error = "http://10.0.100.10:8080/boot/nixos/worker/" + "x" * 30 + "/initrd... No such file or directory"
     world = FakeWorld()

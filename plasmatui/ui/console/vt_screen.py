@@ -127,8 +127,10 @@ class Screen:
             number += 1
 
     def _note_jump(self, x: int, y: int) -> None:
-        """Count a move of the cursor that output in lines has no use for."""
-        if y != self._y and (x > 0 or 0 < y < self._y):
+        """Count a move of the cursor that output in lines has no use for. Such output may be placed row by row, as a
+        menu is, but it does not paint its rows to their ends."""
+        has_painted_row = y > self._y and self._x >= self.cols - 1
+        if y != self._y and (x > 0 or 0 < y < self._y or has_painted_row):
             self._jumps = 1 if self._feeds >= _FEEDS else self._jumps + 1
             self._feeds = 0
 

@@ -74,7 +74,10 @@ class ConsoleBox(Container):
             title = " Console "
         more: list[Part] = []
         lively = context.tally.lively
-        if others := len(lively) - (name in lively):
+        console = self.tile.console
+        if not prints and console.vt.full_screen and self.size.width < console.vt.cols:
+            more = [(f" {context.keymap.first('nodes.console')}", "bold role-busy"), (" whole screen ", "role-muted")]
+        elif others := len(lively) - (name in lively):
             more = [
                 (f" {context.keymap.first('global.consoles')}", "bold role-busy"),
                 (f" +{others} more ", "role-muted"),
