@@ -6,11 +6,13 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.engine.health.part_faults import findings_of
+from plasmatui.model.facts import NodeFacts
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import NodeServices, ServiceState
 from plasmatui.model.node import BmcState, Finding, NodeState, PowerState, StageState
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.parts import Part, PartFault, PartKind
+from plasmatui.model.switch_ports import SwitchPort
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, Stage
 from plasmatui.report.conditions import Condition, Work, condition_of, legend
 from plasmatui.report.glyphs import PLAIN, Glyphs
@@ -182,3 +184,13 @@ async def test_the_tail_has_no_start_up_lines_and_no_time_zone(cockpit):
         await ui.settle(lambda: "DISCOVER" in ui.text())
         [line] = ui.main.nodes_view.panes.tail.text.splitlines()
         assert len(line.split()[0]) == len("14:30:05")
+
+
+async def test_the_details_name_each_switch_port_and_one_that_is_no_longer_heard(cockpit):
+    ports = (SwitchPort("eno1", "a", "Eth7", "leaf1"), SwitchPort("eno2", "b", "[/]7", "leaf2", unheard_since=NOW - 60))
+    world = calm()
+    world.states["node01"] = replace(world.states["node01"], facts=NodeFacts(switch_ports=ports))
+    async with cockpit(world, (120, 40)) as ui:
+        await ui.press("enter", "]", "]", "]")
+        await ui.settle(lambda: "eno1: port Eth7 of leaf1" in ui.text())
+        assert 'eno2: port "?/?7" of leaf2  not heard since' in ui.text()
