@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Final
 
@@ -137,8 +138,10 @@ def own_detail(fault: Fault) -> str:
     finding, part = fault.finding, fault.part
     if part is not None:
         reading = "" if part.kind is PartKind.UNIT else "; ".join(fault.evidence)
+        if serials_of((fault,)):  # the fact has named the part, and its model or path would push the reading out
+            reading = re.sub(rf" \([^()]*{re.escape(part.serial)}[^()]*\)", "", reading)
         subject, _, rest = reading.partition(": ")
-        return rest if rest and subject.startswith(part.name) else reading
+        return rest if rest and subject.startswith((part.name, part.short_name)) else reading
     kind = kind_of(finding.id)
     if kind is None or kind.cause != finding.cause:
         return finding.cause
@@ -224,5 +227,5 @@ def _advice(finding: Finding, *, whole: bool) -> list[TextLine]:
         lines.append(page_line(finding.id))
     elif not finding.subjects:
         gists = dict.fromkeys(": ".join(filter(None, gist(line))) for line in finding.evidence[:SHOWN])
-        lines += [text_line((f"   {text}", "role-muted"), cut=True) for text in gists]
+        lines += [text_line((f"   {' '.join(text.split())}", "role-muted"), hang=5, cut=True) for text in gists]
     return lines

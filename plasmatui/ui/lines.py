@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import ClassVar
 
+from msgspec.structs import replace
 from rich.cells import cell_len
 from rich.segment import Segment
 from textual import events
@@ -157,6 +158,20 @@ def wrapped(line: TextLine, width: int) -> list[TextLine]:
                 parts, room, begun = [(" " * indent, "")], width - indent, False
     pieces.append(TextLine(tuple(parts), "" if pieces else line.key))
     return pieces
+
+
+def whole_where_room(lines: Sequence[TextLine], width: int, spare: int) -> list[TextLine]:
+    """Let lines wrap that would be cut, the first ones first, as far as the `spare` rows go."""
+    found = []
+    for line in lines:
+        whole = replace(line, cut=False)
+        extra = len(wrapped(whole, width)) - 1 if line.cut else 0
+        if 0 < extra <= spare:
+            spare -= extra
+            found.append(whole)
+        else:
+            found.append(line)
+    return found
 
 
 class LinesPane(ScrollView, can_focus=True):

@@ -54,7 +54,7 @@ def tour(screen: Screen) -> bytes:
     screen.see("Boot: node")
     screen.see("esc: cancel")
     screen.escape("Boot: node")
-    for keys, pattern in ((b"A", "For node"), (b"?", "esc: close"), (b"@", "Command log"), (b"!", "F: fix")):
+    for keys, pattern in ((b"A", "For node"), (b"?", "esc: close"), (b"@", "Command log"), (b"!", "F: next step")):
         screen.send(keys)
         screen.see(pattern)
         screen.escape(pattern)

@@ -14,13 +14,18 @@ from plasmatui.model.parts import PartKind
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState
 from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.lines import plain
 from plasmatui.report.message import Subject, problem_lines
 from plasmatui.report.problems import problems
 from plasmatui.report.standing import standing
+from plasmatui.ui.lines import wrapped
+from plasmatui.ui.nodes.problem_rows import problem_rows
+from plasmatui.ui.nodes.status_lines import status_lines
+from plasmatui.ui.nodes.summary import problem_lines as problem_lines_of_box
 from tests.support.states import LOST_MAINS
 from tests.ui.fake import NOW
 from tests.ui.pipelines import operation
-from tests.ui.test_bad_day import found, of_parts, part
+from tests.ui.test_bad_day import DISK, found, of_parts, part
 from tests.ui.test_first_view import ON, calm
 from tests.ui.test_remedies import STOPPED
 
@@ -82,6 +87,37 @@ async def test_a_small_screen_has_every_step(cockpit, size):
         for fact in FACTS:
             [line] = [line for line in ui.text().splitlines() if fact in line]
             assert " F " in line.partition(fact)[2]
+
+
+async def test_a_narrow_box_cuts_the_fact_and_keeps_the_step(cockpit):
+    async with cockpit(three_faults(), (100, 30), grid=True) as ui:
+        await ui.settle(lambda: ui.context.problems)
+        for row, step in zip(
+            problem_rows(ui.context, ui.context.problems, 28), ("power on", "check", "check"), strict=True
+        ):
+            assert row.plain.endswith(f"F {step}")
+            assert len(row.plain) == 28
+
+
+async def test_details_wrap_only_into_lines_that_are_free(cockpit):
+    world = calm()
+    long = "the switch has closed the connection " * 2 + "for good"
+    silent = replace(found("bmc-unreachable")[0], evidence=(long,))
+    world.states["node01"] = replace(world.states["node01"], findings=(silent,))
+    world.states["node02"] = replace(world.states["node02"], findings=of_parts(*DISK))
+    async with cockpit(world, (120, 40), grid=True) as ui:
+        await ui.settle(lambda: "BMC unreachable" in ui.main.view.problems.text)
+        box = " ".join(ui.main.view.problems.plain.split())
+        assert long in box
+        assert "sdb2 failed in md126" in box, "the fact has the serial number, so the path is left out"
+        assert len(problem_lines_of_box(ui.context, 50, 2)) == 2
+        assert "more" not in plain(problem_lines_of_box(ui.context, 50, 3))
+
+        def status(height):
+            lines = status_lines(ui.context, "node01", (), (60, height), False)
+            return " ".join(plain(piece for line in lines for piece in wrapped(line, 59)).split())
+
+        assert (long in status(40), long in status(8)) == (True, False)
 
 
 @pytest.mark.parametrize(("lifecycle", "listed"), [(Lifecycle.DRAINED, []), (Lifecycle.ACTIVE, ["quorum at risk"])])

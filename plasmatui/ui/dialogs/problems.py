@@ -46,7 +46,7 @@ class ProblemsDialog(ListDialog[Jump]):
     """See the module."""
 
     def __init__(self) -> None:
-        super().__init__("Problems   enter: open  F: fix  l: log lines  y: copy  esc: close")
+        super().__init__("Problems   enter: open  F: next step  l: log lines  y: copy  esc: close")
         self.about = LinesPane(id="about", wrap=True)
         self.about.can_focus = False
 

@@ -14,26 +14,36 @@ from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST
 from plasmatui.report.problems import Problem, Source
 from plasmatui.ui.context import Context
-from plasmatui.ui.lines import shorter
+from plasmatui.ui.lines import shorter, wrapped
 from plasmatui.ui.nodes.remedies import label_of, step_for, step_of_problem
 
 _SAMPLE = 8
 """Nodes of a problem from which the words for its step are taken."""
 _NAMES = 18
 """Most cells of a node set. A longer one is counted."""
-_FACT_LEAST = 12
-"""Fewest cells to which a fact or a detail is cut."""
+_DETAIL_LEAST = 12
+"""Fewest cells to which a detail is cut."""
+_FACT_LEAST = 5
+"""The same for a fact, which only gives way to its step."""
 _DAY = 86400.0
 _KEY = "role-busy"
 """Not the style of a button: a click would do the step of the selected node."""
 
 
-def problem_rows(context: Context, problems: Sequence[Problem], width: int) -> list[TextLine]:
-    """Return the lines of the box, where the key acts on the selected node."""
+def problem_rows(context: Context, problems: Sequence[Problem], width: int, spare: int = 0) -> list[TextLine]:
+    """Return the lines of the box, where the key acts on the selected node. A detail that does not fit stands below its
+    problem, as far as the `spare` lines go."""
     rows = []
     for problem in problems:
         steps = _steps(context, problem, _keys_for(context, problem))
-        rows.append(_row(_head(context, problem), _detail(context, problem), steps, width))
+        head = _head(context, problem)
+        row = _row(head, _detail(context, problem), steps, width)
+        below = wrapped(text_line((f"   {problem.detail}", "role-muted"), hang=3), width)
+        if problem.detail in row.plain or len(below) > spare:
+            rows.append(row)
+        else:
+            rows += [_row(head, "", steps, width), *below]
+            spare -= len(below)
     return rows
 
 
@@ -105,7 +115,7 @@ def _row(head: list[Part], detail: str, steps: list[list[Part]], width: int) -> 
     if _cells(head[:-1]) + min(_FACT_LEAST, _cells(head[-1:])) + _cells(step) > width:
         step = []
     room = width - _cells(step)
-    has_detail = room - _cells(head) >= min(cell_len(detail), _FACT_LEAST + 2)
+    has_detail = room - _cells(head) >= min(cell_len(detail), _DETAIL_LEAST + 2)
     left = shorter(text_line(*head, (detail if has_detail else "", "role-muted")), room).parts
     return text_line(*left, (" " * (room - _cells(left)), ""), *step, cut=True)
 

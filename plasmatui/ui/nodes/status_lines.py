@@ -23,7 +23,7 @@ from plasmatui.report.operation import order_text
 from plasmatui.report.problems import Problem, Source, finding_of
 from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
-from plasmatui.ui.lines import wrapped
+from plasmatui.ui.lines import whole_where_room, wrapped
 from plasmatui.ui.nodes import facts
 from plasmatui.ui.nodes.fault_lines import fault_lines, shows_step
 from plasmatui.ui.nodes.remedies import fix_key, label_of, step_for, step_lines
@@ -68,8 +68,13 @@ def status_lines(
         repeats_fault = condition_of(state, None) in URGENT and judge(state).worst is not None and not state.in_rescue
         sections = [found, overview[1:] if repeats_fault else overview, work[:1], boot[:1] if short else boot]
     lines = [line for section in sections if section for line in (_BLANK, *section)][1:]
-    lines += _last_events(context, name, height - sum(len(wrapped(line, width - 1)) for line in lines) - 3)
-    return lines
+    if found or of_boot:  # the steps of running work change all the time, and would move what is below them
+        lines = whole_where_room(lines, width - 1, height - _rows(lines, width - 1))
+    return [*lines, *_last_events(context, name, height - _rows(lines, width - 1) - 3)]
+
+
+def _rows(lines: list[TextLine], width: int) -> int:
+    return sum(len(wrapped(line, width)) for line in lines)
 
 
 def _operation_lines(context: Context, problem: Problem, name: str) -> list[TextLine]:

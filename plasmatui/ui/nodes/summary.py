@@ -55,8 +55,9 @@ def health_lines(context: Context, width: int, height: int) -> list[TextLine]:
     return lines
 
 
-def problem_lines(context: Context, width: int, height: int) -> list[TextLine]:
-    """Return a line for each problem, the worst first. Those that do not fit are counted."""
+def problem_lines(context: Context, width: int, height: int, *, wraps: bool = True) -> list[TextLine]:
+    """Return a line for each problem, the worst first. Those that do not fit are counted. `wraps`: details may take the
+    lines that are left."""
     problems, lines = context.problems, list[TextLine]()
     if not problems:
         return [*_all_is_well(context), *_silenced(context)][:height]
@@ -68,7 +69,9 @@ def problem_lines(context: Context, width: int, height: int) -> list[TextLine]:
         lines, problems = below, problems[1:]
     room = height - len(lines)
     if len(problems) <= room:
-        return [*lines, *problem_rows(context, problems, width), *_silenced(context)][:height]
+        silenced = _silenced(context)
+        spare = room - len(problems) - len(silenced) if wraps else 0
+        return [*lines, *problem_rows(context, problems, width, spare), *silenced][:height]
     shown = problems[: room - 1]
     rest = f" {len(problems) - len(shown)}{' more' if lines or shown else ''} problems"
     key: Part = (f" {context.keymap.first('global.problems')}", "bold role-busy")
@@ -97,7 +100,7 @@ def summary_lines(context: Context, width: int, height: int) -> list[TextLine]:
     most = min(_PROBLEMS_LEAST, height)
     if context.problems and context.problems[0].key == QUORUM_LOST:  # it says more than the rows of its groups
         most = height
-    wanted = len(problem_lines(context, width, most)) if context.problems else len(_all_is_well(context))
+    wanted = len(problem_lines(context, width, most, wraps=False)) if context.problems else len(_all_is_well(context))
     lines = health_lines(context, width, height - wanted)
     return lines + problem_lines(context, width, max(1, height - len(lines)))
 
