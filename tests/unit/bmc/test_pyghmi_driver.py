@@ -7,7 +7,9 @@ import sys
 
 import pytest
 
-from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.controller import BmcError, BmcTarget
+from plasmatui.bmc.ipmi.pyghmi_driver import PyghmiController
+from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import ConsoleStatus, Power, PowerAction
 from plasmatui.sim.bmc import rmcp
 from plasmatui.sim.rack import RackOptions
@@ -69,6 +71,17 @@ async def test_an_answer_that_comes_before_pyghmi_waits_for_it_is_seen(monkeypat
         async with asyncio.timeout(30):
             await node.bmc.order_power(PowerAction.OFF)
         assert orders == [b"\x00"]
+
+
+async def test_a_request_that_is_under_way_at_the_logout_fails_and_does_not_cancel_its_caller(monkeypatch):
+    monkeypatch.setattr("plasmatui.bmc.ipmi.pyghmi_driver.own_command", lambda _: ("sh", "-c", "cat >/dev/null"))
+    monkeypatch.setenv("BMC_PASSWORD", "made-up")
+    bmc = PyghmiController(BmcTarget("n1", "pyghmi", "127.0.0.1", None, "admin", Secret(env="BMC_PASSWORD")))
+    asking = asyncio.create_task(bmc.connect())
+    await asyncio.sleep(0)
+    await bmc.close()
+    with pytest.raises(BmcError, match="its session is being closed"):
+        await asking
 
 
 async def test_console_returns_after_the_process_died():
