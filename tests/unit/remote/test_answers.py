@@ -1,0 +1,37 @@
+"""A program that fails without a reason of its own has not said no."""
+
+import subprocess
+
+import pytest
+
+from plasmatui.model.command import CommandError, Completed
+from plasmatui.remote.answers import NoAnswerError, errors_of, has_gap, is_silent, is_unanswered, script
+
+
+@pytest.mark.parametrize(
+    ("ran", "silent"),
+    [
+        (Completed(0), False),
+        (Completed(1), True),
+        (Completed(3, b"inactive\n"), False),
+        (Completed(1, err=b"Unit app.service could not be found.\n"), False),
+        (Completed(1, err=b"Failed to connect to bus: No such file or directory\n"), True),
+    ],
+)
+def test_failure_without_result_or_reason_is_silence(ran, silent):
+    assert is_silent(ran) is has_gap(ran) is silent
+
+
+@pytest.mark.parametrize(
+    ("question", "gap", "errors"), [("true", False, ""), ("false", True, ""), ("(echo why >&2; false)", False, "why")]
+)
+def test_one_silent_question_of_a_script_is_a_gap(question, gap, errors):
+    done = subprocess.run(script(question, "echo yes"), capture_output=True, check=True)
+    ran = Completed(0, done.stdout, done.stderr)
+    assert (has_gap(ran), errors_of(ran)) == (gap, errors)
+
+
+def test_only_an_error_that_leaves_the_answer_open_is_asked_again():
+    assert is_unanswered(NoAnswerError("n1", ("true",), Completed(1)))
+    assert is_unanswered(CommandError("ssh-lost", "the connection has ended"))
+    assert not is_unanswered(CommandError("ssh-refused", "the key is not accepted"))
