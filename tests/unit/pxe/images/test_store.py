@@ -157,6 +157,18 @@ def test_a_rollback_is_proposed_only_for_a_damaged_active_version(store: Store, 
     assert (fix(active, old), fix(active, ""), fix(old, old)) == ("rollback worker", "deploy worker", "deploy worker")
 
 
+def test_an_image_that_is_rebuilt_after_its_check_is_not_deployed(store: Store, tmp_path: Path) -> None:
+    source = write_image(tmp_path / "worker")
+
+    def rebuild_before_the_copy() -> float:
+        write_image(source, size=6000)
+        return 1.8e9
+
+    with pytest.raises(StoreError, match="was changed while it was copied"):
+        deploy(store, source, reserve=0, now=rebuild_before_the_copy)
+    assert store.active() == {}
+
+
 def test_no_room_is_said_before_anything_is_copied(store: Store, tmp_path: Path) -> None:
     first = deployed(store, tmp_path / "worker")
     before = tree(store.root)

@@ -81,6 +81,8 @@ def test_templates(template: str, expected: str) -> None:
         ("{{.null.x}}", "null has no fields"),
         ("{{range .name}}{{end}}", "range over a string"),
         ("{{index .keys 9}}", "out of range"),
+        ("{{index 1 0}}", "has no element"),
+        ('{{index .keys "a"}}', "has no element"),
         ('{{template "none"}}', "'none' is not defined"),
         ('{{define "a"}}{{template "a"}}{{end}}{{template "a"}}', "called too deeply"),
         ("{{lt .name 1}}", "cannot be compared"),
