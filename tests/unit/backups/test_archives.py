@@ -182,12 +182,16 @@ def test_a_cut_archive_is_found_whatever_the_sum_says(tmp_path: Path, codec: str
 
 
 @pytest.mark.parametrize("codec", CODECS)
-def test_damage_from_before_the_sum_was_taken_is_found_by_the_compressor(tmp_path: Path, codec: str) -> None:
+@pytest.mark.parametrize(
+    "damaged",
+    [lambda made: made[:-1] + bytes([made[-1] ^ 1]), lambda made: made + made[:12]],
+    ids=["its trailer", "a second stream that is cut"],
+)
+def test_damage_behind_the_last_member_is_found_whatever_the_sum_says(tmp_path: Path, codec: str, damaged) -> None:
     (tmp_path / "chainfire").mkdir()
     (tmp_path / "chainfire" / "log").write_bytes(b"entry" * 1000)
     argv = create_argv(str(tmp_path / "chainfire"), codec)
-    made = bytearray(subprocess.run(argv, capture_output=True, check=True).stdout)
-    made[-1] ^= 1  # both formats end with a check of their content, behind the end of the tar archive
+    made = damaged(subprocess.run(argv, capture_output=True, check=True).stdout)
     path = tmp_path / f"chainfire.tar.{'zst' if codec == 'zstd' else 'gz'}"
     path.write_bytes(made)
     with pytest.raises(BackupError):
