@@ -99,6 +99,14 @@ async def test_a_narrow_box_cuts_the_fact_and_keeps_the_step(cockpit):
             assert len(row.plain) == 28
 
 
+async def test_a_command_for_only_some_nodes_of_a_problem_names_them(cockpit):
+    world = three_faults()
+    world.states["node09"] = replace(world.states["node08"], name="node09", why_off=None)
+    async with cockpit(world, (160, 48), grid=True) as ui:
+        await ui.settle(lambda: "node[08-09]" in ui.main.view.problems.text)
+        assert squeezed(ui.main.view.problems.text)[0].endswith("F power on node08")
+
+
 async def test_details_wrap_only_into_lines_that_are_free(cockpit):
     world = calm()
     long = "the switch has closed the connection " * 2 + "for good"

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from rich.cells import cell_len
 
 from plasmatui import units
-from plasmatui.model.next_step import ByHand, Wait
+from plasmatui.model.next_step import ByHand, Run, Wait
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST
 from plasmatui.report.problems import Problem, Source
@@ -98,7 +98,8 @@ def _keys_for(context: Context, problem: Problem) -> str:
 
 def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
     """Return the ways to word a problem's step, the longest first."""
-    step = step_of_problem(context, replace(problem, nodes=problem.nodes[:_SAMPLE]))
+    sample = problem.nodes[:_SAMPLE]
+    step = step_of_problem(context, replace(problem, nodes=sample))
     if step is None:
         return []
     if isinstance(step, Wait):
@@ -106,7 +107,9 @@ def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
     if problem.source is Source.HELD:
         return [[(f"  {context.keymap.first('global.answer')}", _KEY), (" answer", "")]]
     short = "check" if isinstance(step, ByHand) else step.name.removeprefix("ops ")
-    return [[(f"  {keys}", _KEY), (f" {label}", "")] for label in (label_of(step, problem.nodes), short)]
+    is_for_some = isinstance(step, Run) and set(step.nodes) < set(sample)  # the others need something else
+    long = label_of(step, () if is_for_some else problem.nodes)
+    return [[(f"  {keys}", _KEY), (f" {label}", "")] for label in (long, short)]
 
 
 def _row(head: list[Part], detail: str, steps: list[list[Part]], width: int) -> TextLine:
