@@ -113,6 +113,13 @@ def test_a_member_that_leads_out_of_its_directory_is_refused(tmp_path: Path, wro
         verify_part(tmp_path, archive(tmp_path, wrong), quiet)
 
 
+def test_a_name_that_tar_would_cut_at_a_nul_is_refused(tmp_path: Path) -> None:
+    wrong = member("chainfire/x")
+    wrong.pax_headers = {"path": "chainfire/..\0x"}
+    with pytest.raises(BackupError, match="is outside"):
+        verify_part(tmp_path, archive(tmp_path, wrong), quiet)
+
+
 def test_nothing_is_written_through_a_link_of_the_archive(tmp_path: Path) -> None:
     link = member("chainfire/etc", tarfile.SYMTYPE, "/etc")
     with pytest.raises(BackupError, match="is outside"):

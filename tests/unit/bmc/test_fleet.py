@@ -14,6 +14,7 @@ import pytest
 from plasmatui.bmc.controller import Backoff, BmcError, BmcTarget, Console
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.member import FleetOptions
+from plasmatui.inventory.inventory import PowerCommands
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.event import BmcChanged, Event, PowerSeen
@@ -163,6 +164,17 @@ async def test_events_come_only_on_change() -> None:
         assert state.failures == 0
         assert made.fleet.obstacle("a") is None
     assert made.controllers["a"].closed
+
+
+@pytest.mark.parametrize("settings", [{"keep_session": False}, {"power": PowerCommands((), (), ())}])
+async def test_a_machine_whose_polls_need_a_login_or_a_program_is_polled_rarely(settings) -> None:
+    controller = FakeController(replace(target("a"), **settings))
+    options = FleetOptions(period=1.0, rare=60.0)
+    fleet = Fleet({"a": controller.target}, lambda _: controller, lambda _: None, options=options)
+    fleet.start()
+    await asyncio.sleep(180)
+    await fleet.close()
+    assert 3 <= len(controller.polls) <= 5
 
 
 async def test_a_change_is_attributed_to_the_order_that_it_follows() -> None:

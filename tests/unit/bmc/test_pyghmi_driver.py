@@ -14,7 +14,7 @@ from plasmatui.model.words import ConsoleStatus, Power, PowerAction
 from plasmatui.sim.bmc import rmcp
 from plasmatui.sim.rack import RackOptions
 from tests.support.bmc_watch import watched_rack
-from tests.unit.bmc.conftest import LabRack
+from tests.unit.bmc.conftest import LabRack, until
 from tests.unit.bmc.test_field_behaviour import CONTROL, done, refused_for, wrap
 
 pytestmark = pytest.mark.real_time
@@ -30,6 +30,8 @@ async def test_orders_console_and_logout(monkeypatch):
             await node.open()
             node.keeper.write("node01", b"root\r")
             await node.wait(lambda: b"root" in node.heard)
+            node.keeper.send_break("node01")
+            await until(lambda: rack.nodes["node01"].machine.counters.breaks == 1)
             cancelled = asyncio.create_task(node.bmc.boot_device())
             await asyncio.sleep(0)
             cancelled.cancel()

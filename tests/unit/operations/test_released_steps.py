@@ -30,6 +30,7 @@ OLD, NEW, GPU = "/nix/store/a-old", "/nix/store/b-new", "/nix/store/c-gpu"
         ("read-running", f"{NEW} 3 {OLD} {OLD}", Start(OldSystem(3, OLD, OLD), NEW)),
         ("read-generations", f"2 {OLD} good", Chosen(2, OLD, ran_healthy=True)),
         ("read-generations", f"0 {OLD}", Chosen(0, OLD)),
+        ("see-before", "2 services are healthy", "2 services are healthy"),
         ("check-why", "ssh-lost it does not answer", Reason("ssh-lost", "it does not answer")),
         ("check-reboot", "nothing that a reboot changes", Need(reboots=False)),
         ("check-reboot", "needs a reboot: kernel", Need(reboots=True)),

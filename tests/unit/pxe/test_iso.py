@@ -7,6 +7,7 @@ import base64
 import itertools
 import os
 import re
+from dataclasses import replace
 from ipaddress import IPv4Interface
 from pathlib import Path
 from types import SimpleNamespace
@@ -113,6 +114,18 @@ async def test_the_installer_gets_the_address_on_the_card_that_booted(site, tmp_
     assert manager.endswith(r"\naddress1=203.0.113.51/25,203.0.113.1\ndns=192.0.2.53")
     assert networkd.endswith(rf"{MACS[1]}\n[Network]\nAddress=203.0.113.51/25\nGateway=203.0.113.1\nDNS=192.0.2.53")
     assert len(argument) < 560
+
+
+def test_loaders_are_searched_in_each_directory_and_a_missing_one_is_named(site, tmp_path, monkeypatch) -> None:
+    write(tmp_path, {f"syslinux/{name}": b"" for name in ("isolinux.bin", "ldlinux.c32", "isohdpfx.bin")})
+    monkeypatch.setenv(parts.SYSLINUX_VARIABLE, str(tmp_path / "syslinux"))
+    monkeypatch.setattr(parts.shutil, "which", lambda program: program)
+    inventory = site()
+    inventory = replace(inventory, pxe=replace(inventory.pxe, tftp=replace(inventory.pxe.tftp, root=str(tmp_path))))
+    assert parts.find_parts(inventory, "node01").uefi == tmp_path / "ipxe/ipxe.efi"
+    (tmp_path / "ipxe/ipxe.lkrn").unlink()
+    with pytest.raises(IsoError, match=r"ipxe\.lkrn is not installed"):
+        parts.find_parts(inventory, "node01")
 
 
 @NEEDS
