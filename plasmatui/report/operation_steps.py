@@ -104,5 +104,8 @@ def _after_command(node: str, failure: FailedOperation) -> ByHand:
     sentences = [f"Operation {failure.number} has failed. {row.message.removesuffix('.')}."]
     if row.evidence:
         sentences.append(f"Its last lines: {' | '.join(row.evidence[-LAST_LINES:])}.")
+    if node in failure.past_command:
+        sentences.append("Its command had succeeded. A retry runs it again, so retry only if you still need that.")
+        return ByHand(" ".join(sentences), AFTER_FAILURE, (node,))
     sentences.append("Remove the cause. A retry runs the command again.")
     return ByHand(" ".join(sentences), AFTER_COMMAND, (node,), then=retry_of(failure))

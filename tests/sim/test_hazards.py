@@ -415,6 +415,19 @@ def test_no_unrelated_operation_erases_a_failed_command(options, meanwhile):
 
 
 @many
+def test_command_that_has_succeeded_is_not_offered_again_when_the_gate_has_failed():
+    with scene_of(SERVICES) as scene:
+        scene.story.has_a_disk_unlocked_by_hand(scene.node)
+        assert scene.type("reboot NODE -y --settle 20 --run true").code == 1
+        scene.story.unlock_disk(scene.node)
+        assert scene.type("undrain NODE -y").code == 0
+        scene.read()
+        scene.story.wait(60)
+        (step,) = scene.day.owner.steps()
+        assert ("Its command had succeeded" in step["text"], step["then"]) == (True, None), step
+
+
+@many
 def test_retry_after_a_repair_ends_a_failed_command():
     with scene_of(PLAIN) as scene:
         fail_command(scene, "")

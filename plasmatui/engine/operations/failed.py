@@ -78,18 +78,19 @@ def _failure_of(record: OperationRecord) -> FailedOperation:
         order_words(record.order),
         record.end,
         tuple(replace(row, steps=(), phases=(), basis=None) for row in failed),
-        tuple(row.node for row in failed if _way_back_is(row, PhaseState.DONE)),
+        tuple(row.node for row in failed if _phase_is(row, Phase.GO_BACK, PhaseState.DONE)),
         tuple(row.node for row in record.nodes if row.state is OperationState.CANCELLED and not row.disturbed),
         is_retry=bool(record.retry_of),
         retried=tuple(row.node for row in failed_nodes(record)),
         runs_command=_runs_command(record),
         disturbed=tuple(row.node for row in failed if row.disturbed),
-        not_back=tuple(row.node for row in failed if _way_back_is(row, PhaseState.FAILED)),
+        not_back=tuple(row.node for row in failed if _phase_is(row, Phase.GO_BACK, PhaseState.FAILED)),
+        past_command=tuple(row.node for row in failed if _phase_is(row, Phase.RUN, PhaseState.DONE)),
     )
 
 
-def _way_back_is(row: NodeRecord, state: PhaseState) -> bool:
-    return any(each.phase is Phase.GO_BACK and each.state is state for each in row.phases)
+def _phase_is(row: NodeRecord, phase: Phase, state: PhaseState) -> bool:
+    return any(each.phase is phase and each.state is state for each in row.phases)
 
 
 def _needs_more_than_an_answer(failure: FailedOperation, state: NodeState | None) -> bool:
