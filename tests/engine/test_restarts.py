@@ -17,7 +17,7 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import Stage
 from plasmatui.remote.crash_traces import Dump, Traces
 from plasmatui.remote.shutdowns import Shutdown
-from tests.support.states import BOOTED, STOPPED, States, finding
+from tests.support.states import BOOTED, DEAD_BMC, STOPPED, States, finding
 
 PANIC_LINE = "Kernel panic - not syncing: sysrq triggered crash"
 PANIC = Traces(Dump(5.0, is_panic=True, log=f"<0>[ 9.0] {PANIC_LINE}\n"))
@@ -47,9 +47,9 @@ class Site(States):
     def observe(self, **fields):
         self.restarts.observe(self.set(**fields))
 
-    async def findings_after_login(self, boot_id, shutdown=Shutdown.MISSING, *, should_run=True):
+    async def findings_after_login(self, boot_id, shutdown=Shutdown.MISSING, *, should_run=True, stage=BOOTED):
         self._patch.setattr(restarts, "ask_shutdown", AsyncMock(return_value=shutdown))
-        self.observe(stage=BOOTED, findings=[], operation=0)
+        self.observe(stage=stage, findings=[], operation=0)
         await self.restarts.logged_in(SimpleNamespace(node="n1"), boot_id, should_run=should_run)
         await self.restarts.wait("n1")
         return [id_ for id_, evidence in self.restarts.findings("n1").items() if evidence]
@@ -166,6 +166,20 @@ async def test_lost_mains_is_noted_after_its_reported_outage(site):
     site.logged = [PowerEvent.MAINS_LOST]
     await site.findings_after_login("b")
     assert "its BMC has logged a loss of mains power" in site.store.snapshot().events[-1].text
+
+
+async def test_bmc_that_returns_after_its_machine_is_asked_again(site):
+    site.set(bmc=DEAD_BMC)
+    report = PowerReport(records=(PowerRecord(PowerEvent.MAINS_LOST, time.time()),))
+    site.restarts.power_report = AsyncMock(side_effect=[None, None, report])
+    await site.findings_after_login("b")
+    assert site.evidence() == ("its BMC has logged a loss of mains power",)
+
+
+async def test_console_lines_end_before_the_firmware(site):
+    site.restarts.console_until = AsyncMock(return_value=(0, b"[    9.000000] last words\r\n\x1b[2JPOST 15\r\n"))
+    await site.findings_after_login("b", stage=replace(BOOTED, begin=100.0))
+    assert site.evidence() == (NOT_KNOWN, "console: [    9.000000] last words")
 
 
 async def test_traces_are_read_once_and_only_since_the_last_login(site):

@@ -23,6 +23,7 @@ from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.power_report import PowerReport
 from plasmatui.model.words import BmcStatus
+from plasmatui.operations.members.subject import CONSOLE_BYTES, before_firmware
 from plasmatui.remote.crash_traces import ask_traces
 from plasmatui.remote.shutdowns import Shutdown, ask_shutdown, why_shutdown_is_not_recorded
 from plasmatui.text import last_lines
@@ -42,10 +43,10 @@ STEADY: Final = 3600.0
 REPORTED_OUTAGE: Final = 90.0
 """Seconds after which an outage has had an alert of its own, so that only the cause of its restart is news."""
 
+BMC_INTERVAL: Final = 5.0
 BMC_TIMEOUT: Final = 60.0
 """Seconds for which the finding and its alert wait for the BMC's event log."""
 
-CONSOLE_BYTES: Final = 2048
 CONSOLE_LINES: Final = 4
 
 
@@ -196,28 +197,30 @@ class Restarts:
             record = _with_restart(record, end.evidence(), had_own_alert=had_own_alert)
         if (earlier := self._asking_bmc.pop(node, None)) is not None:
             earlier.cancel()
-        if (state := self._store.states.get(node)) is not None and state.bmc.status is not BmcStatus.NONE:
+        if self._bmc_of(node) is not BmcStatus.NONE:
             asking = self._add_event_log(node, end, seen_at, is_counted=is_counted)
             self._asking_bmc[node] = asyncio.create_task(asking, name=f"why {node} has restarted")
         return record
+
+    def _bmc_of(self, node: str) -> BmcStatus:
+        state = self._store.states.get(node)
+        return BmcStatus.NONE if state is None else state.bmc.status
 
     async def _console_lines(self, node: str) -> tuple[str, ...]:
         state = self._store.states.get(node)
         if state is None or state.stage is None or not state.stage.begin:
             return ()
-        _, output = await self.console_until(node, state.stage.begin, CONSOLE_BYTES)
-        return last_lines(output.replace(b"\r", b"\n"), CONSOLE_LINES)
+        _, output = await self.console_until(node, state.stage.begin - 0.001, CONSOLE_BYTES)
+        return last_lines(before_firmware(output).replace(b"\r", b"\n"), CONSOLE_LINES)
 
     async def _add_event_log(self, node: str, end: BootEnd, seen_at: float, *, is_counted: bool) -> None:
         """This is a task of its own, because a slow BMC must not hold up the logins to other nodes."""
-        booted_at, report = time.time() - end.traces.uptime, None
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(BMC_TIMEOUT):
-                report = await self.power_report(node)
+        booted_at = max(seen_at, time.time() - end.traces.uptime)
+        report = await self._wait_for_report(node)
         del self._asking_bmc[node]
         if node not in self._store.states:
             return
-        end = replace(end, logged=logged_events(report or PowerReport(), seen_at, booted_at, time.time()))
+        end = replace(end, logged=logged_events(report, seen_at, booted_at, time.time()))
         if is_counted:
             self._save(node, replace(self._record(node), evidence=end.evidence()))
         elif end.has_unreported_fault:
@@ -225,6 +228,17 @@ class Restarts:
         elif end.logged_causes:
             self._store.note(f"it has restarted without a shutdown; {'; '.join(end.logged_causes)}", node)
         self.on_cause(node)
+
+    async def _wait_for_report(self, node: str) -> PowerReport:
+        """A BMC that has lost its mains too is only tried again after a pause."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(BMC_TIMEOUT):
+                while True:
+                    report = await self.power_report(node)
+                    if report is not None or self._bmc_of(node) is not BmcStatus.WAITING:
+                        return report or PowerReport()
+                    await asyncio.sleep(BMC_INTERVAL)
+        return PowerReport()
 
     async def wait(self, node: str) -> None:
         """Wait until the cause of a restart is known, if its BMC is being asked."""

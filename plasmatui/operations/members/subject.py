@@ -75,11 +75,14 @@ async def lines_before_boot(work: NodeWork) -> tuple[str, ...]:
     if boot is None or boot.begin is None or boot.begin < work.history.begun("see-before"):
         return ()
     _, output = await work.site.console_until(work.node, boot.begin - 0.001, CONSOLE_BYTES)
-    # A boot may be recognised only after pages of its firmware, which begins by clearing the screen.
-    end_of_linux = max((found.end() for found in _OF_LINUX.finditer(output)), default=0)
-    if firmware := _CLEARS_SCREEN.search(output, end_of_linux):
-        output = output[: firmware.start()]
-    lines = last_lines(output, CONSOLE_BYTES)
+    lines = last_lines(before_firmware(output), CONSOLE_BYTES)
     # A panic names its cause before a long call trace.
     cause = [line for line in lines[:-CONSOLE_LINES] if "Kernel panic" in line][-1:]
     return tuple(f"console: {line}" for line in (*cause, *lines[-CONSOLE_LINES:]))
+
+
+def before_firmware(output: bytes) -> bytes:
+    """A boot may be recognised only after pages of its firmware, which begins by clearing the screen."""
+    end_of_linux = max((found.end() for found in _OF_LINUX.finditer(output)), default=0)
+    firmware = _CLEARS_SCREEN.search(output, end_of_linux)
+    return output if firmware is None else output[: firmware.start()]
