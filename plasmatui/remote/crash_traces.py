@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -110,20 +110,24 @@ async def _ask_dump(host: Host, periods: Sequence[tuple[float, float]], known_du
     # A record may be in both folders. The names sort as the records were written, so part 1 is never cut off.
     by_name = {posixpath.basename(path): path for path, at in times.items() if newest - at <= DUMP_SECONDS}
     paths = [by_name[name] for name in sorted(by_name)[:MAX_RECORDS]]
-    programs: list[tuple[str, ...]] = []
-    for path in paths:
-        programs += [("head", "-c", "32", path), ("tail", "-c", str(MAX_BYTES), path)]
-    outputs = [output_of(each) for each in await ask_apart(host, programs)]
-    return _last_dump(newest, headers=outputs[::2], ends=outputs[1::2])
+    # Two programs for all files: a node that has just booted is busy.
+    programs = (("head", "-v", "-c", "32", *paths), ("tail", "-v", "-c", str(MAX_BYTES), *paths))
+    headers, ends = (_by_file(output_of(each)) for each in await ask_apart(host, programs))
+    return _last_dump(newest, headers, ends)
 
 
-def _last_dump(at: float, headers: Sequence[str], ends: Sequence[str]) -> Dump | None:
+def _by_file(output: str) -> dict[str, str]:
+    _, *pieces = re.split(r"(?m)^==> (\S+) <==\n", output)
+    return dict(zip(pieces[::2], pieces[1::2], strict=True))
+
+
+def _last_dump(at: float, headers: Mapping[str, str], ends: Mapping[str, str]) -> Dump | None:
     """A record that the kernel could not decompress has no header. That of a shutdown has another reason."""
     dumps: dict[tuple[bool, int], dict[int, str]] = {}
-    for header, end in zip(headers, ends, strict=True):
+    for path, header in headers.items():
         if found := _HEADER.match(header):
             reason, count, part = found.groups()
-            dumps.setdefault((reason == "Panic", int(count)), {})[int(part)] = end
+            dumps.setdefault((reason == "Panic", int(count)), {})[int(part)] = ends.get(path, "")
     if not dumps:
         return None
     last = max(dumps)

@@ -121,7 +121,7 @@ async def test_huge_and_many_records_are_read_within_a_limit(node):
         node.write(f"{LIVE}/dmesg-erst-{100 + part}", f"Panic#1 Part{part}\n{'x' * 2 * MAX_BYTES}", 100)
     dump = await node.dump()
     assert words(dump) == ["why"]
-    assert len(dump.log) <= MAX_RECORDS * (MAX_BYTES + 1)
+    assert len(dump.log) <= MAX_RECORDS * (MAX_BYTES + 2)
 
 
 @pytest.mark.parametrize(

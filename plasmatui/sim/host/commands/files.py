@@ -63,7 +63,11 @@ async def _head_or_tail(call: Call) -> int:
     first = call.argv[0].endswith("head")
     if options.get("c").isdecimal():
         size = int(options["c"])
-        call.write(data[:size] if first else data[max(0, len(data) - size) :])
+        for index, path in enumerate(options.rest or ["standard input"]):
+            data = call.files.read(path) if index else data
+            if "v" in options or len(options.rest) > 1:
+                call.write(b"%s==> %s <==\n" % (b"\n" if index else b"", path.encode()))
+            call.write(data[:size] if first else data[max(0, len(data) - size) :])
         return 0
     if not (wanted := options.get("n", "10")).isdecimal():
         raise UsageError(f"invalid number of lines: '{wanted}'")
