@@ -48,6 +48,7 @@ def test_update_reports_the_reset_and_rejects_the_new_system(monkeypatch, step, 
             remove_bmc(node.site)
         (row,) = node.run(update_by_reboot, step, begin).nodes
         assert message in row.message
+        assert any(line.startswith("console: ") for line in row.evidence) is has_bmc
         assert row.message.endswith("healthy again")
         assert node.system.booted == node.system.current == node.default == node.old
         assert [mark for path, mark in node.marks.items() if path != node.old.path] == ["rejected"]
