@@ -15,7 +15,7 @@ from fnmatch import fnmatchcase
 
 from plasmatui.inventory import ranges
 from plasmatui.inventory.near import close_to
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.text import shown
 
 RESERVED_GROUPS = ("all", "voter")

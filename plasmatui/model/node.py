@@ -8,6 +8,7 @@ from plasmatui.model.diagnosis import Cause
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, SystemKind
 from plasmatui.model.life_signs import LifeSigns
+from plasmatui.model.node_entry import Node as Node
 from plasmatui.model.parts import Part
 from plasmatui.model.step import Effect
 from plasmatui.model.units_down import UnitsDown
@@ -18,24 +19,6 @@ WITH_SYSTEM = INSTALLED | {Lifecycle.JOINING, Lifecycle.INSTALLED}
 """The lifecycles that only a machine with a system reaches."""
 
 _NETWORK_ATTEMPT = (Stage.DHCP_LOADER, Stage.TFTP_LOADER, Stage.DHCP_IPXE, Stage.IPXE_SCRIPT)
-
-
-class Node(msgspec.Struct, frozen=True):
-    """A machine's inventory entry without secrets. Safe to show: text has no control characters."""
-
-    name: str
-    profile: str = ""
-    macs: tuple[str, ...] = ()
-    bmc_address: str = ""  # host:port to show; empty if there is no BMC
-    bmc_driver: str = ""  # "ipmi" | "redfish" | ""
-    provisioning_ip: str = ""
-    production_ip: str = ""
-    disks: tuple[str, ...] = ()
-    rack: str = ""
-    unit: int | None = None
-    tags: tuple[str, ...] = ()
-    voter: bool = False
-    outside_address: str = ""  # where a node is reached that has only SSH and is in none of our networks
 
 
 class PowerState(msgspec.Struct, frozen=True):

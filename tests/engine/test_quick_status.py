@@ -60,4 +60,4 @@ async def test_it_loads_neither_click_nor_asyncio(start):
     )
     out, imports = await program.communicate()
     assert out == b"n1: off\n"
-    assert not {b"click", b"asyncio", b"plasmatui.model.wire"} & set(imports.split())
+    assert not {b"click", b"asyncio", b"plasmatui.model.wire", b"plasmatui.model.node"} & set(imports.split())

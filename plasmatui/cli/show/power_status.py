@@ -20,7 +20,7 @@ from plasmatui.cli.failure import Failure, code_of_results
 from plasmatui.cli.output import LiveLine, clean, collated, json_error, json_text
 from plasmatui.cli.sets import pick
 from plasmatui.cli.settings import Settings
-from plasmatui.model.node import Node
+from plasmatui.model.node_entry import Node
 from plasmatui.model.protocol import MAX_FRAME, PROTOCOL
 from plasmatui.model.words import Power, without_node
 from plasmatui.paths import NoHomeError, engine_paths, socket_name
