@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import pytest
 
 from tests.lab.node.machine import BOOT_DISKS
@@ -110,3 +112,50 @@ def test_new_initrd_is_activated_live_then_booted_once_by_grub_and_no_next_entry
     assert vm.lab.bmc.power_cuts() == 0
     assert "no one-time boot" not in vm.output
     assert vm.ssh("grub-editenv /boot/grub/grubenv list") in ("", "next_entry=")
+
+
+_KEEPS_TRACES = """
+cd /etc/systemd/system
+rm modprobe@.service systemd-pstore.service systemd-journal-flush.service
+ln -s /usr/lib/systemd/system/modprobe@.service sysinit.target.wants/modprobe@efi_pstore.service
+modprobe efi_pstore
+echo 3 >/proc/sys/kernel/panic
+sync
+"""
+"""Undoes the lab's savings. The present boot's journal stays in memory, so only pstore shows its crash."""
+
+
+@MORE_BOOTS
+@pytest.mark.vm
+def test_panic_without_a_console_is_named_from_pstore_and_only_for_its_own_boot(vm: Node) -> None:
+    lab, panic = vm.lab, "pstore: Kernel panic - not syncing: sysrq triggered crash"
+    inbox = lab.directory / "inbox"
+    inbox.touch()
+    inventory = lab.inventory.read_text().replace("    provisioning_ip:", "    console: none\n    provisioning_ip:", 1)
+    lab.inventory.write_text(f"{inventory}\nhooks: {{notify: [tee, -a, '{inbox}']}}\n")
+
+    def restart(act: Callable[[], object]) -> str:
+        """Return what monitoring shows afterwards."""
+        boot_id = vm.boot_id()
+        act()
+        lab.wait_for(lambda: vm.succeeds(f"! grep {boot_id} /proc/sys/kernel/random/boot_id"), "the restart")
+        vm.wait_until_booted()
+        return str(vm.json("health", "node01", "--systems")["nodes"]["node01"]["faults"])
+
+    vm.ssh(_KEEPS_TRACES)
+    assert vm.plasmatui("engine", "start") == 0
+    vm.plasmatui("health", "node01", "--systems")
+    assert panic in restart(lambda: vm.ssh("systemd-run sh -c 'sleep 3; echo c >/proc/sysrq-trigger'"))
+    lab.wait_for(lambda: panic in inbox.read_text(), "the alert")
+    assert vm.ssh("ls /sys/fs/pstore") == ""
+
+    assert "keeps-restarting" not in restart(lambda: vm.succeeds("systemctl reboot"))
+
+    # The engine loses its power too, so that this outage gets no alert of its own.
+    assert vm.plasmatui("engine", "stop") == 0
+    vm.ssh("journalctl --sync")
+    faults = restart(lambda: lab.bmc.order("reset", "1"))
+    assert "the cause is not known" in faults
+    assert panic not in faults
+    assert inbox.read_text().count(panic) == 1
+    assert vm.succeeds("grep -r 'Kernel panic' /var/lib/systemd/pstore")
