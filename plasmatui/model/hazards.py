@@ -115,6 +115,8 @@ def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Ite
     if state.holds_system and (is_off or state.expected is Expected.RESCUE):
         act = f"switched {node} off" if is_off else f"booted {node} for a rescue"
         yield Hazard(HazardKind.TAKEN_OUT, f"A person has {act}.")
+    elif state.power.value is Power.OFF and any(each.kind == "drain" for each in own_failures):
+        yield Hazard(HazardKind.TAKEN_OUT, f"A person has tried to drain {node}, and a boot starts its services.")
     if state.units_down.stopped and not is_cordoned(state):  # a drain stops them itself
         text = f"Somebody may have stopped {', '.join(state.units_down.stopped)} on {node}, and a boot ends that."
         yield Hazard(HazardKind.STOPPED_SERVICE, text)

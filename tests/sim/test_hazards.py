@@ -216,6 +216,21 @@ def test_persons_power_on_ends_their_own_power_off_without_a_warning():
         assert (ran.code, scene.machine.powered, words in ran.out + ran.err) == (0, True, False)
 
 
+@many
+@pytest.mark.parametrize(("order", "kind"), [("drain", "by-hand"), ("reboot", "run")])
+def test_lost_mains_is_left_to_the_person_whose_drain_it_has_broken(order, kind):
+    with scene_of(SERVICES) as scene:
+        number = scene.start(f"{order} NODE")
+        scene.site.until(lambda: scene.row(number).disturbed, 60, pause=0.001)
+        scene.fault("stays-off")
+        scene.fault("machine-down")
+        scene.site.until(lambda: scene.row(number).state.ended, 3000)
+        scene.clear("machine-down")
+        scene.story.wait(150)
+        steps = [step for step in scene.day.owner.steps() if "power on" in str(step)]
+        assert [step["kind"] for step in steps] == [kind], scene.told
+
+
 # What an operation decides by itself
 
 
