@@ -50,7 +50,10 @@ def test_command_finds_what_a_login_finds_and_its_last_lines_are_true(container)
     seen = "echo $NIX_PATH $HOME $PWD $(umask); grep SigIgn /proc/self/status; echo last >/dev/stderr"
     assert container.order(*REBOOT, f"{seen}; : " + "'" * 7000) == 0
     expected = container.ssh(f"exec 2>&1; {seen}").expandtabs().splitlines()
-    assert (expected[0].startswith("a=b c /root"), log_of(container, 1)[:3]) == (True, expected)
+    assert expected[0].startswith("a=b c /root")
+    log = log_of(container, 1)
+    begin = log.index(expected[0])  # if the node has won the election, its drain logs the handover first
+    assert log[begin : begin + 3] == expected
 
     assert container.order(*REBOOT, "seq 200000; printf cause; exit 1") == 1
     assert [line for line in log_of(container, 2) if line.isdigit()] == [str(each) for each in range(1, 200001)]
