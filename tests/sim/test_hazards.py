@@ -216,8 +216,7 @@ def test_persons_power_on_ends_their_own_power_off_without_a_warning():
         assert (ran.code, scene.machine.powered, words in ran.out + ran.err) == (0, True, False)
 
 
-@many
-@pytest.mark.parametrize(("order", "kind"), [("drain", "by-hand"), ("reboot", "run")])
+@pytest.mark.parametrize(("order", "kind"), [("drain", "by-hand"), pytest.param("reboot", "run", marks=many)])
 def test_lost_mains_is_left_to_the_person_whose_drain_it_has_broken(order, kind):
     with scene_of(SERVICES) as scene:
         number = scene.start(f"{order} NODE")
