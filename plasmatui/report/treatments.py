@@ -32,8 +32,9 @@ _MAY_BE_CABLE: Final = (Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, 
 def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
     """Return the step for a cause, from its row in `TREATMENTS`. `failure`: the node's last failed operation."""
     treatment = TREATMENTS[cause]
-    if cause is Cause.POWER and state.why_off is not None:
-        treatment = dataclasses.replace(treatment, fact=f"{treatment.fact} {state.why_off.sentence()}")
+    why_off = state.why_off
+    if why_off is not None and (cause is Cause.POWER or (why_off.reasons and cause.precedes(Cause.POWER))):
+        treatment = dataclasses.replace(treatment, fact=f"{treatment.fact} {why_off.sentence()}")
     by_hand = _work_by_hand(state, treatment)
     if treatment.findings:
         of_parts = by_finding(state, [each for each in judge(state).faults if each.finding.id in treatment.findings])
