@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -220,6 +220,8 @@ def expect(reply: wire.ReplyBody, kind: type[Reply]) -> Reply:
 
 
 PLANNER_TIMEOUT = 3.0
+READING_TIMEOUT = 6.0
+"""Seconds for monitoring's next tick, which is 2 s away at most, and for one login."""
 
 
 class Watcher:
@@ -259,15 +261,19 @@ class Watcher:
         nodes = {node.name: node for node in welcome.nodes}
         return Situation(self.states, self.groups, running, self.failed, time.time(), nodes, welcome.cluster)
 
-    async def checked_situation(self) -> Situation:
-        """The same, once the planner has checked the commands of the steps. A slow guard is not waited for."""
-        end = time.monotonic() + PLANNER_TIMEOUT
-        while (situation := self.situation()).awaits_planner() and (left := end - time.monotonic()) > 0:
-            try:
+    async def checked_situation(self, just_failed: Collection[str] = ()) -> Situation:
+        """The same, once monitoring has read the nodes on which an operation has `just_failed`, and the planner has
+        checked the commands of the steps. Neither a slow node nor a slow guard is waited for."""
+        known = [node for node in just_failed if node in self.states]
+        await self._wait_while(lambda: any(self.states[node].signs.awaits_reading for node in known), READING_TIMEOUT)
+        await self._wait_while(lambda: self.situation().awaits_planner(), PLANNER_TIMEOUT)
+        return self.situation()
+
+    async def _wait_while(self, is_pending: Callable[[], bool], limit: float) -> None:
+        end = time.monotonic() + limit
+        with contextlib.suppress(EngineUnreachableError):  # the result that the caller has is still worth showing
+            while is_pending() and (left := end - time.monotonic()) > 0:
                 await self.wait(left)
-            except EngineUnreachableError:  # the result that the caller has is still worth showing
-                break
-        return situation
 
     async def wait(self, limit: float | None = None) -> None:
         """Wait for the next change, at most `limit` seconds.

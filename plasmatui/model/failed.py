@@ -34,7 +34,8 @@ class FailedOperation(msgspec.Struct, frozen=True):
         runs_command: it is a `reboot --run`, so a retry runs the command again.
         disturbed: the failed nodes that it had begun to disrupt. Empty in records of version 0.10.0.
         not_back: those whose old system was not healthy either, or was not reached. Empty there, too.
-        past_command: those on which the command of `reboot --run` had succeeded. Empty there, too.
+        achieved: those on which a `reboot` had done what a retry would do again: its command had succeeded, or the
+            node was back from its reboot. Empty there, too.
     """
 
     number: int
@@ -49,7 +50,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
     runs_command: bool = False
     disturbed: tuple[str, ...] = ()
     not_back: tuple[str, ...] = ()
-    past_command: tuple[str, ...] = ()
+    achieved: tuple[str, ...] = ()
 
     @property
     def wipes(self) -> bool:

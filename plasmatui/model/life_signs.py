@@ -31,7 +31,7 @@ class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
         refuses_connections: the port of sshd is closed, which only a kernel that runs can say.
         console_moves: its console has printed lately, and later than the login or the boot has failed.
         outage: the same number for all nodes that fell silent together; 0 if it is not one of them.
-        awaits_reading: a service has just failed or a login works again, and not all has been read since.
+        awaits_reading: it has booted, a service has just failed or a login works again, and not all was read since.
         passphrase: no login works, and its console or its initrd asks for the passphrase of its disk.
         is_locked_up: no login works, and its console keeps reporting that the kernel is locked up.
     """

@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Mapping
 from functools import lru_cache
 
+from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import fails_again
@@ -85,6 +86,8 @@ def after_failure(
     if failure.kind in ("boot", "power") and state.holds_system and is_up(state):
         what = f"{state.name} runs its system. Retry operation {number} ({failure.words}) only if you still need it."
         return ByHand(what, recipe, (state.name,))
+    if state.name in failure.achieved:
+        return _after_achieved(state.name, failure)
     if failure.runs_command:
         return _after_command(state.name, failure)
     if failure.is_retry:
@@ -98,14 +101,24 @@ def after_failure(
     return retry
 
 
+def _after_achieved(node: str, failure: FailedOperation) -> ByHand:
+    """Nothing is half done on this node. What has failed its checks once may well do so after each boot."""
+    done, again = ("its command", "runs that") if failure.runs_command else ("its reboot", "reboots it")
+    what = (
+        f"Operation {failure.number} has failed on {node} after {done}. "
+        f"A retry {again} again, so retry only if you still need that."
+    )
+    if not failure.not_begun:
+        return ByHand(what, AFTER_FAILURE, (node,))
+    then = None if failure.is_retry else retry_of(failure)
+    return ByHand(f"{what} The operation has not reached {fold(failure.not_begun)}.", AFTER_FAILURE, (node,), then=then)
+
+
 def _after_command(node: str, failure: FailedOperation) -> ByHand:
     """Only a person decides that a command runs a second time."""
     row = next(each for each in failure.nodes if each.node == node)
     sentences = [f"Operation {failure.number} has failed. {row.message.removesuffix('.')}."]
     if row.evidence:
         sentences.append(f"Its last lines: {' | '.join(row.evidence[-LAST_LINES:])}.")
-    if node in failure.past_command:
-        sentences.append("Its command had succeeded. A retry runs it again, so retry only if you still need that.")
-        return ByHand(" ".join(sentences), AFTER_FAILURE, (node,))
     sentences.append("Remove the cause. A retry runs the command again.")
     return ByHand(" ".join(sentences), AFTER_COMMAND, (node,), then=retry_of(failure))

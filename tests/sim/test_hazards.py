@@ -8,7 +8,9 @@ import shlex
 
 import pytest
 
+from plasmatui.engine.operations.plan_checks import situation_of
 from plasmatui.model.hazards import HazardKind
+from plasmatui.model.next_step import ByHand, Wait
 from plasmatui.operations.runner.hazard_check import BUSY_TIMEOUT
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
@@ -429,19 +431,6 @@ def test_no_unrelated_operation_erases_a_failed_command(options, meanwhile):
 
 
 @many
-def test_command_that_has_succeeded_is_not_offered_again_when_the_gate_has_failed():
-    with scene_of(SERVICES) as scene:
-        scene.story.has_a_disk_unlocked_by_hand(scene.node)
-        assert scene.type("reboot NODE -y --settle 20 --run true").code == 1
-        scene.story.unlock_disk(scene.node)
-        assert scene.type("undrain NODE -y").code == 0
-        scene.read()
-        scene.story.wait(60)
-        (step,) = scene.day.owner.steps()
-        assert ("Its command had succeeded" in step["text"], step["then"]) == (True, None), step
-
-
-@many
 def test_retry_after_a_repair_ends_a_failed_command():
     with scene_of(PLAIN) as scene:
         fail_command(scene, "")
@@ -449,3 +438,81 @@ def test_retry_after_a_repair_ends_a_failed_command():
         assert scene.type("ops retry 1 -y").code == 0, scene.told
         assert (scene.boots, scene.day.owner.steps()) == (1, [])
         assert WARNS_OF_COMMAND not in scene.type("power cycle NODE --plan").out
+
+
+@many
+def test_heat_is_named_although_the_node_may_be_writing_firmware():
+    with scene_of(PLAIN) as scene:
+        number = scene.start("reboot NODE --run 'sleep 30'")
+        scene.site.until(lambda: step_of(scene.row(number), "wait-command"), 120, pause=1)
+        scene.fault("thermal-trip")
+        scene.until_it_ends_or_asks(number, 4000)
+        scene.type(f"ops release {number} NODE stop")
+        scene.story.wait(60)
+        (step,) = scene.day.owner.steps()
+        assert (step["kind"], step["then"]) == ("by-hand", None)
+        assert "may be writing firmware. Its BMC reports that it overheated" in step["text"]
+
+
+# A gate that fails after the reboot
+
+
+def fail_gate_for_a_locked_disk(scene, line):
+    """Return the output of the command. The disk was mounted when monitoring last read the node."""
+    scene.story.has_a_disk_unlocked_by_hand(scene.node)
+    scene.read()
+    ran = scene.type(f"{line} -y --settle 60")
+    assert ran.code == 1, scene.told
+    return " ".join((ran.out + ran.err).split())
+
+
+def step_after_unlocking(scene):
+    scene.story.unlock_disk(scene.node)
+    assert scene.type("undrain NODE -y").code == 0
+    scene.read()
+    scene.story.wait(60)
+    (step,) = scene.day.owner.steps()
+    return step
+
+
+def test_no_service_is_started_and_nothing_rebooted_again_after_a_boot_with_a_locked_disk():
+    with scene_of(SERVICES) as scene:
+        store, shown = scene.site.terminal.engine._store, []
+        scene.site.every(0.2, lambda: store.failed and shown.append(situation_of(store, "").next_step(scene.node)))
+        said = fail_gate_for_a_locked_disk(scene, "reboot NODE")
+        scene.story.wait(20)
+        assert {type(step) for step in shown} == {Wait, ByHand}
+        assert "is not mounted" in said
+        step = step_after_unlocking(scene)
+        assert (step["kind"], "after its reboot" in step["text"], step["then"]) == ("by-hand", True, None), step
+
+
+@many
+def test_command_that_has_succeeded_is_not_offered_again():
+    with scene_of(SERVICES) as scene:
+        fail_gate_for_a_locked_disk(scene, "reboot NODE --run true")
+        step = step_after_unlocking(scene)
+        assert (step["kind"], "after its command" in step["text"], step["then"]) == ("by-hand", True, None), step
+
+
+@many
+def test_retry_that_would_reach_further_nodes_is_offered_once():
+    with scene_of(Shape(has_voters=True)) as scene:
+        for node in scene.site.shape.nodes:
+            scene.story.has_a_disk_unlocked_by_hand(node)
+        for line, then in (("reboot @all --settle 20", "plasmatui ops retry 1"), ("ops retry 1", None)):
+            assert scene.type(f"{line} -y").code == 1
+            scene.node = scene.site.terminal.engine._store.failed[-1].nodes[0].node
+            step = step_after_unlocking(scene)
+            assert (step["kind"], "has not reached" in step["text"], step["then"]) == ("by-hand", True, then), step
+
+
+@many
+def test_service_that_was_only_slow_is_returned_by_a_command():
+    with scene_of(SERVICES) as scene:
+        scene.fault("slow-start=200")
+        scene.story.wait(300)
+        ran = scene.type("reboot NODE -y --settle 60")
+        assert (ran.code, "yet to read" in ran.out + ran.err) == (1, False), ran
+        scene.story.wait(300)
+        assert [step["command"] for step in scene.day.owner.steps()] == [f"plasmatui undrain {scene.node}"]

@@ -24,7 +24,7 @@ from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
 from plasmatui.model.operation import OperationRecord, Order, Plan, RollbackOrder, UpdateOrder
 from plasmatui.model.starting import start_request, taken_back
-from plasmatui.model.words import Role
+from plasmatui.model.words import OperationState, Role
 from plasmatui.report.next_steps import Situation
 from plasmatui.report.plan import refusal
 
@@ -268,7 +268,9 @@ async def follow_on(
     async with contextlib.AsyncExitStack() as stack:
         for ends in itertools.count(1):
             try:
-                return await follow(watcher, record, unattended=unattended), await watcher.checked_situation()
+                ended = await follow(watcher, record, unattended=unattended)
+                failed = [row.node for row in ended.nodes if row.state is OperationState.FAILED]
+                return ended, await watcher.checked_situation(failed)
             except EngineUnreachableError as lost:
                 if ends > MOST_ENDS:
                     raise

@@ -99,6 +99,7 @@ class LifeSignWatch:
         last_output: returns the monotonic seconds of the last bytes of a node's console.
         read_soon: asks monitoring to log in to a node.
         can_unlock: whether the site has a way to open a node's disk.
+        has_unread_boot: whether a node's findings are those of an earlier boot.
     """
 
     def __init__(self, store: Store, memory: Memory, services_answer: Callable[[NodeState], bool]) -> None:
@@ -111,6 +112,7 @@ class LifeSignWatch:
         self.last_output: Callable[[str], float] = lambda _: -math.inf
         self.read_soon: Callable[[str], None] = lambda _: None
         self.can_unlock: Callable[[str], bool] = lambda _: False
+        self.has_unread_boot: Callable[[NodeState], bool] = lambda _: False
         store.on_row.append(self._on_row)
 
     def _node(self, name: str) -> _Node:
@@ -254,7 +256,8 @@ class LifeSignWatch:
             is_unread = node.login < node.service_failed and now - node.service_failed < READING
             is_back = bool(node.services) and now - node.came_back < READING
             has_gone_on = node.stopped is not None and node.stopped + LAST_WORDS < printed > now - CONSOLE_PAUSE
-            return LifeSigns(console_moves=has_gone_on, last_screen=screen, awaits_reading=is_unread or is_back)
+            awaits_reading = is_unread or is_back or self.has_unread_boot(state)
+            return LifeSigns(console_moves=has_gone_on, last_screen=screen, awaits_reading=awaits_reading)
         failed = silence.latest if node.stopped is None else node.stopped + LAST_WORDS
         self._group()
         passphrase = self._passphrase(state, silence)

@@ -24,7 +24,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import FindingCleared, FindingRaised, HealthSeen
-from plasmatui.model.evidence import unless_future
+from plasmatui.model.evidence import accepts_login, unless_future
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import (
@@ -90,9 +90,11 @@ class Machines:
         self._attempts = Attempts(store, memory)
         self.signs = LifeSignWatch(store, memory, self.services_answer)
         self.signs.can_unlock = self._can_unlock
+        self.signs.has_unread_boot = self._has_unread_boot
         self._attempts.was_read_since = self._was_read_since
         self._attempts.read_soon = lambda node: self.signs.read_soon(node)
         self._services_read: dict[str, float] = {}  # Unix seconds
+        self._read_boots: dict[str, str] = {}  # boot ids
         store.on_row.append(self._on_row)
         self._failures: dict[tuple[str, str], _Failures] = {}
         self._cycling_until: dict[str, float] = {}  # monotonic seconds
@@ -187,6 +189,8 @@ class Machines:
 
     def logged_in(self, node: str) -> None:
         self._memory.put(LOGGED_IN + node, b"1")
+        if (system := self._store.states[node].facts.system) is not None:
+            self._read_boots[node] = system.boot_id
         self.expectations.system_seen(node)
         for id_ in (LOGIN_LOST, NODE_DOWN, POWER_LOST):  # its BMC may be gone for good
             self.report(node, id_, ())
@@ -202,6 +206,15 @@ class Machines:
         has_read_services = self._services_read.get(state.name, 0.0) >= since
         expects_services = self.has_services(state.name) and bool(self._memory.get(ANSWERED + state.name))
         return (has_read_system or not self.expects_login(state)) and (has_read_services or not expects_services)
+
+    def _has_unread_boot(self, state: NodeState) -> bool:
+        """Whether an operation has seen a boot whose storage and units monitoring has not read. A disk that is
+        unlocked by hand is locked again in it."""
+        system = state.facts.system
+        if system is None or system.kind is SystemKind.INSTALLER or not accepts_login(state):
+            return False
+        last_read = self._read_boots.get(state.name) or self.parts(state.name).boot_id
+        return last_read not in ("", system.boot_id)
 
     def has_services(self, node: str) -> bool:
         profile = self._inventory().profiles.get(self._store.nodes[node].profile)
@@ -231,7 +244,8 @@ class Machines:
             return
         if row.state is OperationState.CANCELLED and disrupts_machine(row):
             self._cycling_until[row.node] = time.monotonic() + POWER_CYCLE
-        if state.units_down.stopped:  # the operation may have started them again
+        needs_step = row.state is not OperationState.DONE and self._has_unread_boot(state)
+        if needs_step or state.units_down.stopped:  # the operation may have started those again
             self.signs.read_soon(row.node)
         system = state.facts.system
         if system is not None and system.kind is not SystemKind.INSTALLER:

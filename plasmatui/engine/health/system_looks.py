@@ -257,7 +257,8 @@ class SystemLooks:
 
     def _is_unread(self, node: str) -> bool:
         """A login that has failed keeps its own pace, however often a script asks."""
-        return node not in self._store.systems and node not in self._first_logins
+        is_new = node not in self._store.systems and node not in self._first_logins
+        return is_new or self._store.states[node].signs.awaits_reading
 
     async def check_machines(
         self, nodes: tuple[str, ...] = (), *, declared: bool = False, running: bool = False

@@ -85,8 +85,13 @@ def _failure_of(record: OperationRecord) -> FailedOperation:
         runs_command=_runs_command(record),
         disturbed=tuple(row.node for row in failed if row.disturbed),
         not_back=tuple(row.node for row in failed if _phase_is(row, Phase.GO_BACK, PhaseState.FAILED)),
-        past_command=tuple(row.node for row in failed if _phase_is(row, Phase.RUN, PhaseState.DONE)),
+        achieved=tuple(row.node for row in failed if _has_achieved(record, row)),
     )
+
+
+def _has_achieved(record: OperationRecord, row: NodeRecord) -> bool:
+    main_phase = Phase.RUN if _runs_command(record) else Phase.REBOOT
+    return isinstance(record.order, RebootOrder) and _phase_is(row, main_phase, PhaseState.DONE)
 
 
 def _phase_is(row: NodeRecord, phase: Phase, state: PhaseState) -> bool:
