@@ -65,7 +65,7 @@ class Causes:
         if id_ in ("restarted", "keeps-restarting"):
             return self._had(node, "reset", Harm.OUTAGE, within=HOUR)
         if id_.startswith("operation"):  # another node's fault may stop it, through a guard
-            return self._had(None, "any", "reset", within=HOUR) or self._had(node, "failing command", within=HOUR)
+            return self._had(None, "any", "reset", within=HOUR) or self._had(node, "unfinished command", within=HOUR)
         if id_ == "quorum-lost":
             voters = self._site.shape.nodes[:3]
             return sum(self._had(each, "absent", "grave") for each in voters) > 1

@@ -18,6 +18,7 @@ from plasmatui.sim.machine.faults import CATALOGUE, FaultError
 from tests.support.days.acts import Asked
 from tests.support.days.site import Shape
 from tests.support.days.truth import HARMLESS, OBSTACLE, TRAITS, UPGRADE, boots, is_half_upgraded, works
+from tests.support.operator import step_of
 from tests.support.updates import release
 
 POLL = 40.0
@@ -218,7 +219,12 @@ class Story:
     def cancel(self):
         self._judge.hit.update(self._judge.away)  # a cancelled operation excuses nothing that it has begun
         self._forget_unfinished()
-        self._site.type(f"ops cancel {self._site.operations()[0].number}")
+        record = self._site.operations()[0]
+        for row in record.nodes:
+            if step_of(row, "wait-command"):  # a command is never interrupted, so a person is asked about it
+                self._judge.hit.add(row.node)
+                self._judge.causes.note(row.node, "unfinished command")
+        self._site.type(f"ops cancel {record.number}")
 
     def _forget_unfinished(self):
         for record in self._site.operations():
@@ -427,7 +433,7 @@ class Story:
         if site.terminal.engine is None or site.operations() or node in self._judge.acts.asked:
             return
         site.system(node).files.put(OBSTACLE, b"")
-        self._judge.causes.note(node, "failing command")
+        self._judge.causes.note(node, "unfinished command")
         options = self._chance.choice(("", " --no-drain"))
         self.order(f"reboot {node} --any-time --run {shlex.quote(UPGRADE)}{options}")
         site.until(lambda: not site.operations(), 120)
