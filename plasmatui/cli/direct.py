@@ -50,16 +50,16 @@ def open_directly(settings: Settings) -> int:
 
 
 def power_status(arguments: Sequence[str]) -> int | None:
-    """Answer `power status SET... [--json]` and return the exit code. Return None if the command line has to."""
+    """Answer `power status [SET...] [--json]` and return the exit code. Return None if the command line has to."""
     settings, words = _options(arguments)
     sets = [word for word in words[2:] if word != "--json"]
-    if words[:2] != ["power", "status"] or not sets or any(word.startswith("-") for word in sets):
+    if words[:2] != ["power", "status"] or any(word.startswith("-") for word in sets):
         return None
-    from plasmatui.cli.sets import BETWEEN
+    from plasmatui.cli.sets import ALL, BETWEEN
     from plasmatui.cli.show.power_status import quick
 
     try:
-        return quick(settings, BETWEEN.join(sets), "--json" in words)
+        return quick(settings, BETWEEN.join(sets or [ALL]), "--json" in words)
     except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - it is raised again
         return _explained(settings, error)
 

@@ -12,7 +12,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from plasmatui.cluster import dns
 from plasmatui.cluster.asking_again import StoodStill, ask_until_sure
 from plasmatui.cluster.clients import Answer, ClusterClients
 from plasmatui.cluster.errors import REJECTED, SILENT, ServiceError
@@ -189,6 +188,8 @@ class HealthChecks:
     async def _dns(self, node: str, service: Service) -> str | None:
         """Return what is wrong with the DNS answer for the cluster's domain, "" if it has an address, and None if no
         answer came."""
+        from plasmatui.cluster import dns  # dnspython is a twentieth of an engine's start, and few sites need it
+
         name = self._clients.inventory.domain or self._clients.host_name(node)
         try:
             answer = await dns.ask(self._clients.address(node), service.port, name, limit=DNS_LIMIT)

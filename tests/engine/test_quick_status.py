@@ -24,7 +24,7 @@ def quick(private_directories, capsys):
     return give
 
 
-@pytest.mark.parametrize("words", ["@all", "n1", "n3", "n2 n1 --json", "--json @all"])
+@pytest.mark.parametrize("words", ["@all", "", "n1", "n3", "n2 n1 --json", "--json @all"])
 async def test_same_output_and_exit_code_as_the_command(start, command, quick, words):
     running = await start(3)
     running.backend.machines["n1"].power_is = Power.ON
@@ -32,19 +32,13 @@ async def test_same_output_and_exit_code_as_the_command(start, command, quick, w
     running.engine._store.notice("test", "the journal is full")
     answer = await quick(f"power status {words}")
     assert answer == await command(f"power status {words}")
-    assert answer[0] == {"n3": 1}.get(words, 3 if "@all" in words else 0)
+    assert answer[0] == {"n3": 1}.get(words, 0 if "n1" in words else 3)
 
 
 async def test_every_other_case_is_left_to_the_command(start, quick, monkeypatch):
     assert await quick("power status n1") == (None, ""), "no engine runs"
     running = await start(1)
-    for line in (
-        "power status nosuch",
-        "power status",
-        "power status n1 --help",
-        "power on n1",
-        "--sim power status n1",
-    ):
+    for line in ("power status nosuch", "power status n1 --help", "power on n1", "--sim power status n1"):
         assert await quick(line) == (None, "")
     monkeypatch.setattr(power_status, "PROTOCOL", 1)
     assert await quick("power status n1") == (None, "")

@@ -42,7 +42,12 @@ EXIT_RUNS = 75
 SETTLED = 60.0
 """Seconds after the start until the engine loads the modules that it has not needed yet."""
 
-LATER = ("plasmatui.engine.boots.log_feed", "plasmatui.engine.boots.line_reader", "plasmatui.watch.rules.order")
+LATER = (
+    "plasmatui.cluster.dns",
+    "plasmatui.engine.boots.log_feed",
+    "plasmatui.engine.boots.line_reader",
+    "plasmatui.watch.rules.order",
+)
 """Modules that are loaded then, besides those of all orders."""
 
 
