@@ -13,8 +13,10 @@ from unittest import mock
 from plasmatui.client import EngineClient, connect_or_start
 from plasmatui.engine.process.process import make_directories
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.ranges import fold
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.operation import RECORD_FORMAT, NodeRecord, OperationRecord, Pace, StepRecord, UpdateOrder
+from plasmatui.model.rows import tally_of
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.paths import engine_paths
 
@@ -60,4 +62,6 @@ def _update(number: int, names: list[str], begin: float) -> OperationRecord:
         return NodeRecord(name, OperationState.DONE, tuple(steps), planned=STEPS)
 
     header = (number, UpdateOrder(), "bench", "plasmatui update @all", begin, OperationState.DONE)
-    return OperationRecord(*header, tuple(map(row, names)), Pace(), begin + STEPS, format=RECORD_FORMAT)
+    rows = tuple(map(row, names))
+    tally = tally_of(rows, fold(names))  # an engine stores it at the end, and then never reads the rows at its start
+    return OperationRecord(*header, rows, Pace(), begin + STEPS, format=RECORD_FORMAT, tally=tally)
