@@ -23,7 +23,7 @@ from plasmatui.model.operation import BootOrder, OperationRecord, Order, Pace, P
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, OperationState, Power, PowerAction
 from plasmatui.paths import EnginePaths, engine_paths
 from tests.bench.rack import BenchRack, rack_process
-from tests.bench.report import Figure, Report, percentile
+from tests.bench.report import TAIL_KEYS, Figure, Report, median, slow_key
 from tests.bench.screen import SIDEWAYS
 from tests.bench.used import fill_journal, own_directories
 from tests.support.terminal import Terminal, cpu_seconds, resident_mb
@@ -48,6 +48,8 @@ ROWS, COLUMNS = 60, 200
 KNOWN_LIMIT = 180.0
 SETTLE = 15.0
 MEASURED = 20.0
+GLANCE = 3.0
+"""Seconds of typing between two looks at whether the nodes still boot."""
 SLOW_KEY_GOAL = 5.0
 """Times the plain app's 99th percentile."""
 BRACKET = b"m[\x1b["
@@ -91,6 +93,11 @@ class Load:
             (terminal.received - sent) / passed,
         )
         return cls(*found, *await asyncio.to_thread(type_keys, terminal, cockpit.plain, MEASURED))
+
+    async def add_keys(self, cockpit: Cockpit, seconds: float) -> None:
+        typed = await asyncio.to_thread(type_keys, cockpit.terminal, cockpit.plain, seconds)
+        for known, new in zip((self.keys, self.plain, self.work), typed, strict=True):
+            known.extend(new)
 
 
 def type_keys(
@@ -153,6 +160,9 @@ class Watcher:
                 self._changed.clear()
                 await self._changed.wait()
         return time.perf_counter() - begin
+
+    def has_ended(self, number: int) -> bool:
+        return number in self.operations and self.operations[number].state.ended
 
     def count(self, holds: Callable[[NodeState], bool]) -> int:
         return sum(1 for each in self.states.values() if holds(each))
@@ -238,28 +248,34 @@ def _tell(report: Report, what: str, load: Load, cockpit: Cockpit, **goals: floa
     report.add(Figure(f"{what}: engine's memory", engine, "MB"))
     report.add(Figure(f"{what}: screen", load.screen, "%", goal=goals.get("screen"), note=f"{screen:.0f} MB"))
     report.add(Figure(f"{what}: to the terminal", load.sent, "B/s", goal=goals.get("sent")))
-    for share in (0.5, 0.99):
-        name = f"{what}: key to paint p{share * 100:g}"
-        beside = percentile(load.plain, share)
-        is_tail = share > 0.5
-        goal = SLOW_KEY_GOAL if is_tail else KEY_GOAL
-        report.add(Figure(name, percentile(load.keys, share), "ms", beside, "plain app", goal, of_ratio=is_tail))
-        report.add(Figure(f"{name}, CPU of the screen", percentile(load.work, share), "ms"))
+    key, work = f"{what}: key to paint", f"{what}: the screen's CPU for a key"
+    report.add(Figure(f"{key} p50", median(load.keys), "ms", median(load.plain), "plain app", KEY_GOAL))
+    report.add(slow_key(key, load.keys, load.plain, "plain app", goal=SLOW_KEY_GOAL, of_ratio=True))
+    report.add(Figure(f"{work} p50", median(load.work), "ms"))
+    report.add(slow_key(work, load.work))
 
 
 async def _rest(report: Report, running: Cockpit) -> None:
     await asyncio.to_thread(running.terminal.read, SETTLE)
-    _tell(report, "at rest", await Load.of(running), running)
+    load = await Load.of(running)
+    while len(load.keys) < TAIL_KEYS:
+        await load.add_keys(running, MEASURED)
+    _tell(report, "at rest", load, running)
 
 
 async def _boots(report: Report, running: Cockpit, watcher: Watcher) -> None:
-    """A fifth of the nodes boots from the network at once."""
+    """A fifth of the nodes boots from the network at once, again and again until enough keys were typed meanwhile."""
     nodes = tuple(name_of(number).decode() for number in range(NODES - BOOTING + 1, NODES + 1))
-    number = await _order(running, BootOrder(), nodes)
-    _tell(report, f"{BOOTING} boot at once", await Load.of(running), running, screen=12.0, sent=40_000.0)
-    await _ended(running, watcher, number)
-    done = sum(node.state is OperationState.DONE for node in watcher.operations[number].nodes)
-    report.add(Figure(f"cockpit of {NODES} nodes: boots that did not reach the installer", BOOTING - done, "", goal=0))
+    numbers = [await _order(running, BootOrder(), nodes)]
+    load = await Load.of(running)
+    while len(load.keys) < TAIL_KEYS:
+        if watcher.has_ended(numbers[-1]):
+            numbers.append(await _order(running, BootOrder(), nodes))
+        await load.add_keys(running, GLANCE)
+    _tell(report, f"{BOOTING} boot at once", load, running, screen=12.0, sent=40_000.0)
+    await _ended(running, watcher, numbers[-1])
+    failed = sum(node.state is not OperationState.DONE for each in numbers for node in watcher.operations[each].nodes)
+    report.add(Figure(f"cockpit of {NODES} nodes: boots that did not reach the installer", failed, "", goal=0))
 
 
 async def _power(report: Report, running: Cockpit, watcher: Watcher) -> None:
@@ -293,7 +309,7 @@ async def _order(running: Cockpit, order: Order, nodes: tuple[str, ...], *, over
 
 
 async def _ended(running: Cockpit, watcher: Watcher, number: int) -> None:
-    await _until(running, watcher, lambda: number in watcher.operations and watcher.operations[number].state.ended)
+    await _until(running, watcher, lambda: watcher.has_ended(number))
 
 
 async def _until(running: Cockpit, watcher: Watcher, holds: Callable[[], bool]) -> None:

@@ -86,6 +86,9 @@ def _power_status(report, rack, size):
     report.add(
         Figure(f"{name}, engine running", milliseconds(mine, 0), "ms", beside, "ipmipower", POWER_GOALS[size], True)
     )
+    listings = [run([*ours[:3], "nodes"]) for _ in mine]
+    assert all(f"node{size}" in each[2] for each in listings)
+    report.add(Figure(f"nodes, {size} nodes", milliseconds(listings, 0), "ms"))
     cold, beside = median(colds) * 1000, milliseconds(theirs, 1)
     report.add(Figure(f"{name}, no engine yet", cold, "ms", beside, "ipmipower", COLD_GOALS[size], True, "CPU"))
 

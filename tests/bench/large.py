@@ -6,7 +6,7 @@ import asyncio
 import time
 from dataclasses import dataclass, field
 
-from tests.bench.report import Figure, Report, percentile
+from tests.bench.report import Figure, Report, median, slow_key
 from tests.bench.screen import cockpit, fake_engine, keys
 from tests.support.site import Screen
 from tests.support.terminal import cpu_seconds, resident_mb
@@ -47,9 +47,8 @@ async def five_thousand(report: Report) -> None:
         report.add(Figure(f"{what}: {name}, CPU", seconds * 1000, "ms", few.cpu[name] * 1000, beside, goal=1000.0))
     report.add(Figure(f"{what}: CPU while nobody types", many.rest, "%", few.rest, beside, goal=12.0))
     report.add(Figure(f"{what}: memory", many.memory, "MB", few.memory, beside, 3.0, True))
-    for share, goal in ((0.5, None), (0.99, 2.0)):
-        name = f"{what}: key to paint p{share * 100:g}"
-        report.add(Figure(name, percentile(many.keys, share), "ms", percentile(few.keys, share), beside, goal, True))
+    report.add(Figure(f"{what}: key to paint p50", median(many.keys), "ms", median(few.keys), beside))
+    report.add(slow_key(f"{what}: key to paint", many.keys, few.keys, beside, goal=2.0, of_ratio=True))
 
 
 def _screen(count: int) -> Taken:

@@ -13,7 +13,7 @@ from plasmatui.model.operation import BootOrder, Pace
 from plasmatui.model.words import ConsoleStatus, Health
 from tests.bench.cockpit import Watcher
 from tests.bench.rack import rack_process
-from tests.bench.report import Figure, Report, percentile
+from tests.bench.report import Figure, Report, percentile, slow_key
 from tests.bench.screen import keys
 from tests.bench.used import own_directories, used_engine
 from tests.support.terminal import Terminal, cpu_seconds
@@ -81,7 +81,7 @@ def _keys(report: Report, terminal: Terminal) -> None:
     load = f"{(terminal.received - before) / passed:.0f} B/s, {(cpu_seconds(terminal.pid) - used) / passed:.0%} CPU"
     what = f"key at 256 kbit/s and 150 ms while {BOOTING} nodes boot"
     report.add(Figure(f"{what}: p50", percentile(times, 0.5), "ms"))
-    report.add(Figure(f"{what}: p99", percentile(times, 0.99), "ms", goal=KEY_GOAL, note=load))
+    report.add(slow_key(f"{what}:", times, goal=KEY_GOAL, note=load))
 
 
 def _pipeline(report: Report, terminal: Terminal) -> None:
@@ -99,4 +99,4 @@ def _pipeline(report: Report, terminal: Terminal) -> None:
         terminal.send(b"e")
         assert terminal.read(5.0, until=b"commands" if index % 2 else b"pipeline")
         times.append((time.perf_counter() - begin + DELAY / 2) * 1000)
-    report.add(Figure("key in the pipeline: p99", percentile(times, 0.99), "ms", goal=KEY_GOAL))
+    report.add(slow_key("key in the pipeline:", times, goal=KEY_GOAL))

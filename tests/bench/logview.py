@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.bench.report import Figure, Report, median, percentile
+from tests.bench.report import Figure, Report, median, slow_key
 from tests.bench.screen import cockpit, fake_engine
 from tests.support.terminal import Terminal, cpu_seconds
 
@@ -65,11 +65,11 @@ def _follow(report: Report) -> None:
         report.add(Figure(f"{what}: CPU", cost.cpu, "%", reference.cpu, "tail -f", goal=15, note=note))
         report.add(Figure(f"{what}: bytes", cost.bytes, "B/s", reference.bytes, "tail -f", goal=120_000))
         report.add(Figure(f"{what}: key to paint p50", median(keys), "ms"))
-        report.add(Figure(f"{what}: key to paint p99", percentile(keys, 0.99), "ms", goal=60))
+        report.add(slow_key(f"{what}: key to paint", keys, goal=60))
         with _logs(rate, link=250_000, delay=0.06) as terminal:
             keys = _keys(terminal, SLOW_KEYS)
         report.add(Figure(f"{what}, 250 kB/s, 60 ms: key to paint p50", median(keys), "ms"))
-        report.add(Figure(f"{what}, 250 kB/s, 60 ms: key to paint p99", percentile(keys, 0.99), "ms", goal=400))
+        report.add(slow_key(f"{what}, 250 kB/s, 60 ms: key to paint", keys, goal=400))
 
 
 @contextlib.contextmanager

@@ -1,7 +1,7 @@
 """Run the benches of the page `performance`, and write their rows anew: `python -m tests.bench.page [BENCH ...]`.
 
 The page is written after each bench. The rows of benches that were not chosen, or that failed, stay as they are. Each
-bench has its peers from its own run, and names its version and the load under which it began.
+bench waits for a quiet machine, has its peers from its own run, and names its version and the load at its start.
 """
 
 from __future__ import annotations
@@ -24,6 +24,10 @@ from tests.bench.report import Figure, Report
 PAGE = Path(__file__).parents[2] / "docs/reference/performance.md"
 HEAD = "| Bench (version, load) | Measured | plasmatui | Beside it | Ratio |\n|---|---|---|---|---|\n"
 COCKPIT = "cockpit of 1000 nodes"
+QUIET = 0.5
+"""The load average, for each core, below which a bench may begin. The bench before it leaves a higher one."""
+PATIENCE = 900.0
+"""Seconds after which the load is taken to be another program's."""
 
 ROWS = {
     "twelve": {
@@ -35,6 +39,7 @@ ROWS = {
     "command": {
         "power status, 64 BMCs, engine running": "`power status`, 64 BMCs, engine running",
         "power status, 64 BMCs, no engine yet": "no engine: CPU",
+        "nodes, 64 nodes": "`nodes` there, engine running",
         "power status, 1000 BMCs, engine running": "`power status`, 1000 BMCs, engine running",
         "power status, 1000 BMCs, no engine yet": "no engine: CPU",
     },
@@ -139,12 +144,25 @@ def with_rows(page: str, bench: str, rows: str) -> str:
     return before + head + "".join(kept.get(each, "") for each in ROWS) + rest.removeprefix(table)
 
 
+async def quiet_load() -> float:
+    """Wait until the machine is quiet, and return its load average. Raises TimeoutError if it stays busy."""
+    highest = QUIET * os.cpu_count()
+    if (load := os.getloadavg()[0]) > highest:
+        print(f"-- waiting for the load to fall from {load:.1f} to {highest:g}", flush=True)  # noqa: T201
+    end = time.monotonic() + PATIENCE
+    while (load := os.getloadavg()[0]) > highest:
+        if time.monotonic() >= end:
+            raise TimeoutError(f"the load is still {load:.1f}, so stop the other programs of this machine")
+        await asyncio.sleep(1)
+    return load
+
+
 async def measure(benches: list[str]) -> int:
     """Run the benches, and return the exit code."""
     cancel_on_signals()
     failed = []
     for bench in benches:
-        load, begin, report = os.getloadavg()[0], time.monotonic(), Report()
+        load, begin, report = await quiet_load(), time.monotonic(), Report()
         try:
             await (BENCHES | SHORTER)[bench](report)
             rows = rows_of(bench, {figure.name: figure for figure in report.figures}, load)
@@ -162,4 +180,7 @@ async def measure(benches: list[str]) -> int:
 if __name__ == "__main__":
     if unknown := [name for name in sys.argv[1:] if name not in ROWS]:
         sys.exit(f"the page has no bench {', '.join(unknown)}; it has {', '.join(ROWS)}")
-    sys.exit(asyncio.run(measure(sys.argv[1:] or list(ROWS))))
+    try:
+        sys.exit(asyncio.run(measure(sys.argv[1:] or list(ROWS))))
+    except TimeoutError as error:
+        sys.exit(str(error))

@@ -9,6 +9,10 @@ import subprocess
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
+from typing import Any
+
+TAIL_KEYS = 500
+"""Keys that a 99th percentile needs. With fewer, a handful of them decides it."""
 
 
 @dataclass(frozen=True)
@@ -67,6 +71,13 @@ def median(values: Sequence[float]) -> float:
 def percentile(values: Sequence[float], share: float) -> float:
     ordered = sorted(values)
     return ordered[min(len(ordered) - 1, round(share * (len(ordered) - 1)))]
+
+
+def slow_key(what: str, times: Sequence[float], beside: Sequence[float] = (), peer: str = "", **more: Any) -> Figure:
+    """The 99th percentile of the milliseconds that keys took, or their maximum if they are too few for that."""
+    share, name = (0.99, "p99") if len(times) >= TAIL_KEYS else (1.0, f"(slowest of {len(times)})")
+    reference = percentile(beside, share) if beside else None
+    return Figure(f"{what} {name}", percentile(times, share), "ms", reference, peer, **more)
 
 
 def own_cpu(who: int = resource.RUSAGE_SELF) -> float:

@@ -16,7 +16,7 @@ from pathlib import Path
 from plasmatui.paths import engine_paths
 from plasmatui.ui.state.keeping import Kept, write
 from tests.bench.consoles import stop_engine
-from tests.bench.report import Figure, Report, median, percentile
+from tests.bench.report import Figure, Report, median, slow_key
 from tests.bench.used import own_directories, used_engine
 from tests.support.terminal import Terminal, cpu_seconds, resident_mb
 
@@ -126,7 +126,7 @@ def _grid(report: Report) -> None:
             report.add(Figure(f"{what}: bytes", (terminal.received - count) / seconds, "B/s", goal=byte_goal))
             times = keys(terminal, 60)
             report.add(Figure(f"{what}: key to paint p50", median(times), "ms"))
-            report.add(Figure(f"{what}: key to paint p99", percentile(times, 0.99), "ms", goal=50))
+            report.add(slow_key(f"{what}: key to paint", times, goal=50))
 
 
 def keys(terminal: Terminal, count: int, wait: float = 5.0, *, grid: bool = False) -> list[float]:
@@ -168,4 +168,4 @@ def _slow_link(report: Report) -> None:
                 times.append((time.perf_counter() - begin) * 1000)
                 terminal.read(0.3)
     report.add(Figure("key on a link of 250 kB/s, 60 ms, flooded: p50", median(times), "ms"))
-    report.add(Figure("key on a link of 250 kB/s, 60 ms, flooded: p99", percentile(times, 0.99), "ms", goal=400))
+    report.add(slow_key("key on a link of 250 kB/s, 60 ms, flooded:", times, goal=400))
