@@ -41,7 +41,6 @@ from plasmatui.model.repairs import (
     AFTER_FAILURE,
     DOWN,
     FAILED_OPERATION,
-    FAILED_UPDATE,
     OTHER_WORK,
     POWER_ON,
     TREATMENTS,
@@ -52,7 +51,14 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, Power, Severity
 from plasmatui.report.merged_steps import merged as merged  # released under this module
 from plasmatui.report.operation import is_queued
-from plasmatui.report.operation_steps import after_early_failure, after_failure, recipe_after, run, while_running
+from plasmatui.report.operation_steps import (
+    after_early_failure,
+    after_failure,
+    after_way_back,
+    recipe_after,
+    run,
+    while_running,
+)
 from plasmatui.report.outages import what_they_share
 from plasmatui.report.switch_ports import last_known_ports
 from plasmatui.report.treatments import by_finding, once, remedy_of, treatment_of
@@ -389,11 +395,11 @@ class Situation:
             return treatment_of(state, Cause.UNFINISHED_DRAIN, failure, is_rented=self._is_rented(node))
         if failure is None or state.expected is Expected.OFF:
             return None
-        if (node in failure.went_back or failure.kind == "reboot") and state.finding(GENERATION_DRIFT):
+        has_turned_back = node in failure.went_back or (failure.kind == "update" and node in failure.not_back)
+        if (has_turned_back or failure.kind == "reboot") and state.finding(GENERATION_DRIFT):
             return None  # its next boot would start another system, and that warning has the step
-        if node in failure.went_back:
-            what = f"{node} runs its previous system again. Correct the configuration before the next update."
-            return ByHand(what, FAILED_UPDATE, (node,))
+        if has_turned_back:
+            return after_way_back(node, failure)
         unread = (each for each in state.attempts if each.operation == failure.number and each.cause and not each.over)
         if (attempt := next(unread, None)) is not None:
             return self._until_read(state, failure, attempt.end)

@@ -15,7 +15,7 @@ from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord, Order, ProvisionOrder
 from plasmatui.model.order import command_line
-from plasmatui.model.repairs import AFTER_COMMAND, AFTER_FAILURE, FAILED_INSTALLATION, FAILED_OPERATION
+from plasmatui.model.repairs import AFTER_COMMAND, AFTER_FAILURE, FAILED_INSTALLATION, FAILED_OPERATION, FAILED_UPDATE
 from plasmatui.model.retries import can_start_anew
 from plasmatui.report.operation import asks
 
@@ -99,6 +99,18 @@ def after_failure(
     if fails_again(error_on(state.name, failure)):
         return ByHand(f"{retry.why} {what}", recipe, (state.name,), then=retry)
     return retry
+
+
+def after_way_back(node: str, failure: FailedOperation) -> ByHand:
+    """An operation that has turned back has not stopped halfway. A retry would activate what it has rejected."""
+    if node in failure.went_back:
+        what = f"{node} runs its previous system again. Correct the configuration before the next update."
+    else:
+        what = (
+            f"An update has failed on {node}, and so has its rollback. "
+            f"Remove the cause that `plasmatui ops show {failure.number}` names before the next update."
+        )
+    return ByHand(what, FAILED_UPDATE, (node,))
 
 
 def _after_achieved(node: str, failure: FailedOperation) -> ByHand:

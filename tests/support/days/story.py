@@ -444,7 +444,8 @@ class Story:
         self._on_all(nodes, "dependency-down", seconds=self._chance.choice(OUTAGES[:-1]))
 
     def starts_slowly(self, node):
-        self._for_a_while(node, f"slow-start={self._chance.choice((180, 600))}", seconds=1300)
+        """It does so after every start from now on. Ten minutes are more than a health gate waits."""
+        self.fault(node, f"slow-start={self._chance.choice((180, 600))}")
         self.mishap(self._chance.choice((self.locks_up, self.loses_power, self.resets)), node)
 
     def has_a_disk_unlocked_by_hand(self, node):
@@ -569,8 +570,9 @@ class Story:
 
     def loses_a_service(self, node):
         if self._site.runs(node):
-            service = self._chance.choice(self._site.shape.services_of(node))
-            self._site.outside(self._site.system(node).units.fail, service)
+            service, units = self._chance.choice(self._site.shape.services_of(node)), self._site.system(node).units
+            if units.is_active(service):  # one that is stopped cannot crash
+                self._site.outside(units.fail, service)
 
     def loses_a_disk_and_its_service(self, node):
         self.fault(node, "data-disk-gone")

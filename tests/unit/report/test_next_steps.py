@@ -367,6 +367,12 @@ def test_node_whose_old_system_failed_too_is_not_simply_undrained():
     assert gist(site(cordoned, failed=[failure("update")]).next_step("n1")) == "undrain n1"
 
 
+def test_update_whose_rollback_has_failed_is_not_retried_once_the_node_serves_again():
+    step = site(node("n1"), failed=[failure("update", not_back=("n1",))]).next_step("n1")
+    assert (step.then, "so has its rollback" in step.what) == (None, True)
+    assert site(node("n1"), failed=[failure("update")]).next_step("n1").name == "ops retry"
+
+
 def test_node_that_an_operation_could_not_reach_is_brought_back_before_its_parts():
     lost = [failure("undrain", "ssh-lost")]
     assert site(node("n1", "storage-missing", signs=SILENT), failed=lost).next_step("n1").then.name == "recover"
