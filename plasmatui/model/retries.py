@@ -10,6 +10,7 @@ from plasmatui.model.operation import (
     Basis,
     BootOrder,
     DecommissionOrder,
+    DrainOrder,
     InstallOrder,
     NodePlan,
     NodeRecord,
@@ -19,7 +20,9 @@ from plasmatui.model.operation import (
     PowerOrder,
     ProvisionOrder,
     RebootOrder,
+    RollbackOrder,
     ServiceHistory,
+    UndrainOrder,
     UnknownOrder,
 )
 from plasmatui.model.step import Effect, Phase, PhaseState, Step, StepRecord
@@ -132,10 +135,14 @@ def _node_of_retry(plan: NodePlan, row: NodeRecord) -> NodePlan:
 
 
 def order_of_retry(order: Order, planned: Order | None, bases: Mapping[str, Basis]) -> Order:
-    """Return the order of the earlier try, with the disks that the retry's plan has shown. What only the earlier plan
-    could read of a disk still counts. A reboot spares the nodes that the retry's plan has spared."""
+    """Return the order of the earlier try, with what the retry's plan has found: the disks, and which nodes are off,
+    unhealthy or need no reboot. What only the earlier plan could read of a disk still counts."""
     if isinstance(order, RebootOrder) and isinstance(planned, RebootOrder):
         return replace(order, unneeded=planned.unneeded)
+    if isinstance(order, DrainOrder | UndrainOrder) and isinstance(planned, DrainOrder | UndrainOrder):
+        return replace(order, off=planned.off)
+    if isinstance(order, RollbackOrder) and isinstance(planned, RollbackOrder):
+        return replace(order, unhealthy=planned.unhealthy)
     if not isinstance(order, DecommissionOrder | InstallOrder) or not isinstance(planned, type(order)):
         return order
     disks = {each.node: each for each in order.disks}

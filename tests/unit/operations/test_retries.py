@@ -13,7 +13,9 @@ from plasmatui.model.operation import (
     NodeRecord,
     Pace,
     Plan,
+    RollbackOrder,
     ServiceHistory,
+    UndrainOrder,
 )
 from plasmatui.model.retries import kept_steps, order_of_retry, plan_of_retry
 from plasmatui.model.step import Effect, Step, record_of
@@ -117,3 +119,8 @@ def test_a_retry_takes_the_disks_that_its_plan_has_shown():
     assert disks(DecommissionOrder, unread, Disk("b")) == ((old, Disk("b")), (old,))
     assert (disks(InstallOrder, new)[0], disks(InstallOrder, new, kept=("disko",))[0]) == ((new,), (old,))
     assert order_of_retry(DrainOrder(), DrainOrder(), {}) == DrainOrder()
+
+
+@pytest.mark.parametrize(("kind", "found"), [(DrainOrder, "off"), (UndrainOrder, "off"), (RollbackOrder, "unhealthy")])
+def test_a_retry_takes_the_state_of_the_nodes_from_its_own_plan(kind, found):
+    assert order_of_retry(kind(**{found: ("n1",)}), kind(**{found: ("n2",)}), {}) == kind(**{found: ("n2",)})
