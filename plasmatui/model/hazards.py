@@ -113,8 +113,8 @@ def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Ite
         yield Hazard(HazardKind.CONSOLE_IN_USE, f"{pen.user} is typing on the console of {node}.")
     is_off = state.expected in (Expected.OFF, Expected.DRAINED) and state.power.value is Power.OFF
     if state.holds_system and (is_off or state.expected is Expected.RESCUE):
-        act = f"switched {node} off" if is_off else f"booted {node} for a rescue"
-        yield Hazard(HazardKind.TAKEN_OUT, f"A person has {act}.")
+        acts = {Expected.OFF: f"switched {node} off", Expected.DRAINED: f"drained {node}, and it is off"}
+        yield Hazard(HazardKind.TAKEN_OUT, f"A person has {acts.get(state.expected, f'booted {node} for a rescue')}.")
     elif state.power.value is Power.OFF and any(each.kind == "drain" for each in own_failures):
         yield Hazard(HazardKind.TAKEN_OUT, f"A person has tried to drain {node}, and a boot starts its services.")
     if state.units_down.stopped and not is_cordoned(state):  # a drain stops them itself

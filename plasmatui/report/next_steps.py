@@ -188,7 +188,8 @@ class Situation:
         if cause is Cause.POSSIBLE_RESCUE or TREATMENTS[cause].findings:
             return True
         is_down = cause.precedes(Cause.LOST_STORAGE) or cause is Cause.LOGIN
-        return is_down and state.name in self._last_failures and state.power.value is not Power.OFF
+        may_be_off_on_purpose = state.power.value is Power.OFF and not (state.why_off and state.why_off.reasons)
+        return is_down and state.name in self._last_failures and not may_be_off_on_purpose
 
     def _waiting(self, state: NodeState, cause: Cause | None = None) -> NextStep | None:
         """Return the step for a node on which something is under way, or None."""
@@ -196,15 +197,13 @@ class Situation:
             return self._of_running[state.operation]
         if cause is not None and cause.precedes(Cause.POWER):  # nothing that is under way would end it
             return None
-        stage = state.stage
-        if stage is not None and (end := end_of_boot(state, self.now)) and cause is not Cause.UNIT:
-            if stage.outcome == "running":
-                return Wait(f"{state.name} is booting.", end)
-            return Wait(f"The boot of {state.name} may still go on by itself.", end)
+        if cause is not Cause.UNIT and (booting := self._while_booting(state)) is not None:
+            return booting
         if cause is not None and TREATMENTS[cause].is_seen_at_once:
             is_unasked = cause is Cause.POWER and state.why_off is None and state.power.value is Power.OFF
             end = end_of_wait(state.power.since, NEXT_READING, self.now) if is_unasked else 0.0
             return Wait(f"The BMC of {state.name} has yet to say why it is off.", end) if end else None
+        stage = state.stage
         changes = [attempt.end for attempt in state.attempts if attempt.succeeded]
         changes += [self.now] if state.signs.awaits_reading else []
         changes += [stage.since] if stage is not None and stage.outcome == "healthy" else []
@@ -214,6 +213,13 @@ class Situation:
             groups = (group for group in self.groups if any(each.node == state.name for each in group.members))
             ends += (end_of_wait(group.since, ELECTION, self.now) for group in groups)
         return Wait(f"Monitoring has yet to read {state.name} again.", max(ends)) if any(ends) else None
+
+    def _while_booting(self, state: NodeState) -> Wait | None:
+        if state.stage is None or not (end := end_of_boot(state, self.now)):
+            return None
+        if state.stage.outcome == "running":
+            return Wait(f"{state.name} is booting.", end)
+        return Wait(f"The boot of {state.name} may still go on by itself.", end)
 
     @cached_property
     def _for_outages(self) -> dict[int, ByHand]:
@@ -400,6 +406,8 @@ class Situation:
             return None  # its next boot would start another system, and that warning has the step
         if has_turned_back:
             return after_way_back(node, failure)
+        if state.holds_system and (booting := self._while_booting(state)) is not None:
+            return booting
         unread = (each for each in state.attempts if each.operation == failure.number and each.cause and not each.over)
         if (attempt := next(unread, None)) is not None:
             return self._until_read(state, failure, attempt.end)

@@ -454,6 +454,20 @@ def test_heat_is_named_although_the_node_may_be_writing_firmware():
         assert "may be writing firmware. Its BMC reports that it overheated" in step["text"]
 
 
+@many
+def test_undrain_that_heat_has_broken_is_retried_once_the_node_runs():
+    with scene_of(PLAIN) as scene:
+        assert scene.type("drain NODE -y").code == 0
+        scene.fault("thermal-trip")
+        scene.story.wait(60)
+        ran = scene.type("undrain NODE -y")
+        assert (ran.code, "Its BMC reports that it overheated" in " ".join((ran.out + ran.err).split())) == (1, True)
+        scene.clear("thermal-trip")
+        assert scene.type("power on NODE -y").code == 0
+        scene.follow_proposals(lambda: not scene.day.owner.steps(), 300)
+        assert scene.site.json("nodes")["nodes"][scene.node]["lifecycle"] != "drained", scene.told
+
+
 # A gate that fails after the reboot
 
 

@@ -373,6 +373,11 @@ def test_update_whose_rollback_has_failed_is_not_retried_once_the_node_serves_ag
     assert site(node("n1"), failed=[failure("update")]).next_step("n1").name == "ops retry"
 
 
+def test_retry_waits_for_the_end_of_a_boot():
+    booting = node("n1", stage=StageState(Stage.POWERING_ON, NOW - 5, begin=NOW - 5, outcome="running"))
+    assert isinstance(site(booting, failed=[failure("undrain")]).next_step("n1"), Wait)
+
+
 def test_node_that_an_operation_could_not_reach_is_brought_back_before_its_parts():
     lost = [failure("undrain", "ssh-lost")]
     assert site(node("n1", "storage-missing", signs=SILENT), failed=lost).next_step("n1").then.name == "recover"
@@ -418,6 +423,13 @@ TRIED = Attempt("recover", 200.0, False, Cause.BOOT, operation=7)
         (node("n1", signs=SILENT, **DRAINED), failure("undrain"), "by hand, recover n1"),
         (node("n1", signs=replace(SILENT, answers=True), **DRAINED), failure("undrain"), "by hand"),
         (node("n1", power=OFF, **DRAINED), failure("undrain"), "by hand, ops retry 7"),
+        (node("n1", power=OFF, why_off=WhyOff((OffReason.HEAT,)), **DRAINED), None, None),
+        (
+            node("n1", power=OFF, why_off=WhyOff((OffReason.HEAT,)), **DRAINED),
+            failure("undrain"),
+            "by hand, power on n1",
+        ),
+        (node("n1", **LOST_MAINS, **DRAINED), failure("reboot"), "by hand, power on n1"),
         (node("n1", "drain-ended", **DRAINED), None, "by hand, drain n1"),
         (node("n1", "drain-ended"), None, None),
         (node("n1", "certificate-ends-soon"), None, "by hand, certs rotate n1"),
