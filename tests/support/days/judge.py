@@ -56,7 +56,7 @@ class Judge:
     """Attributes:
     failures: the violations so far, each once.
     acts, data: judge the invariant *harmless*.
-    hit: the nodes to which the day has done something bad.
+    hit: the nodes to which the day has done something bad. last_mishap: when, by node.
     away: the nodes that their owner has drained, switched off or booted for a rescue.
     last_change: when a machine last became better or worse.
     has_held: the owner has held an operation, or a new engine has, because the clock has jumped forward as it does
@@ -68,6 +68,7 @@ class Judge:
         self._site = site
         self.failures = {}
         self.hit = set()
+        self.last_mishap = {}
         self.away = set()
         self.has_held = False
         self.cut_off = set()
@@ -111,8 +112,9 @@ class Judge:
             self._check_alert(alert)
         self._judged = len(self._site.alerts)
 
-    def has_worked_since(self, node, since):
-        return self._last_worked.get(node, 0.0) > since
+    def has_changed_since(self, node, since):
+        """Whether the node has worked, or a new mishap may have spoilt its repair."""
+        return max(self._last_worked.get(node, 0.0), self.last_mishap.get(node, 0.0)) > since
 
     def is_waiting(self):
         """Whether a harm has neither been reported nor reached its deadline."""
@@ -173,6 +175,8 @@ class Judge:
     def _check_reported(self, node, harm):
         if harm is Harm.BMC and "node-down" in self._site.standing_alerts(node):
             self._visible_since.pop((node, harm), None)  # a BMC may come back later than its machine
+        if harm is Harm.CHECK and "quorum-lost" in self._site.standing_alerts(node):
+            self._visible_since.pop((node, harm), None)  # checks fail without a majority, so it is told only after that
         since = self._visible_since.setdefault((node, harm), self._site.now)
         if self._site.now - since > DEADLINES[harm] and not self._is_reported(node, harm):
             self.fail("complete", f"{node} {harm.value}, and no alert says so")

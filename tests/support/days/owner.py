@@ -62,7 +62,7 @@ class Owner:
         for node in step["nodes"]:
             self._proposed[word, node] += 1
             last = self._last_proposed.get((word, node, _reason(step)))
-            is_in_vain = word == "recover" and last is not None and not judge.has_worked_since(node, last)
+            is_in_vain = word == "recover" and last is not None and not judge.has_changed_since(node, last)
             if self._proposed[word, node] > MOST_REPEATS or is_in_vain:
                 judge.fail("progress", f"`{word}` is proposed for {node} again and again")
                 self._refused.add(step["command"])

@@ -383,6 +383,7 @@ class Story:
     def mishap(self, happen, node):
         self._site.note(f"{node}: {happen.__name__.replace('_', ' ')}.")
         self._judge.hit.add(node)
+        self._judge.last_mishap[node] = self._site.now
         if happen not in (self.has_a_harmless_fault, self.loses_a_service) and self._judge.acts.asked.get(node) in (
             Asked.AT_WORK,
             Asked.OFF,
