@@ -38,6 +38,7 @@ def _objects() -> list[dict[str, object]]:
 
 
 async def poll(report: Report) -> None:
+    assert (CONDA / "kube-apiserver").exists(), f"{CONDA} has no kube-apiserver; `.ci/run rest` installs it"
     with rack_of(0) as rack:
         servers.Kubernetes(rack, ())
         rack.must(
