@@ -221,6 +221,14 @@ class Situation:
             return Wait(f"{state.name} is booting.", end)
         return Wait(f"The boot of {state.name} may still go on by itself.", end)
 
+    def _until_boot_is_read(self, state: NodeState) -> Wait | None:
+        """A boot may have left a disk locked, and a retry may start the services that need it."""
+        stage, system = state.stage, state.facts.system
+        end = self.now + NEXT_READING if state.signs.awaits_reading else 0.0
+        if stage is not None and stage.outcome == "healthy" and (system is None or system.at < stage.since):
+            end = max(end, end_of_wait(stage.since, NEXT_READING, self.now))
+        return Wait(f"Monitoring has yet to read {state.name} again.", end) if end else None
+
     @cached_property
     def _for_outages(self) -> dict[int, ByHand]:
         silent: dict[int, list[NodeState]] = {}
@@ -406,8 +414,8 @@ class Situation:
             return None  # its next boot would start another system, and that warning has the step
         if has_turned_back:
             return after_way_back(node, failure)
-        if state.holds_system and (booting := self._while_booting(state)) is not None:
-            return booting
+        if state.holds_system and (waiting := self._while_booting(state) or self._until_boot_is_read(state)):
+            return waiting
         unread = (each for each in state.attempts if each.operation == failure.number and each.cause and not each.over)
         if (attempt := next(unread, None)) is not None:
             return self._until_read(state, failure, attempt.end)

@@ -373,9 +373,21 @@ def test_update_whose_rollback_has_failed_is_not_retried_once_the_node_serves_ag
     assert site(node("n1"), failed=[failure("update")]).next_step("n1").name == "ops retry"
 
 
-def test_retry_waits_for_the_end_of_a_boot():
-    booting = node("n1", stage=StageState(Stage.POWERING_ON, NOW - 5, begin=NOW - 5, outcome="running"))
-    assert isinstance(site(booting, failed=[failure("undrain")]).next_step("n1"), Wait)
+JUST_BOOTED = StageState(Stage.FIRST_BOOT, NOW - 5, outcome="healthy")
+JUST_READ = NodeFacts(system=SystemFacts(NOW - 1, SystemKind.NIXOS))
+
+
+@pytest.mark.parametrize(
+    ("known", "kind"),
+    [
+        ({"stage": StageState(Stage.POWERING_ON, NOW - 5, begin=NOW - 5, outcome="running")}, Wait),
+        ({"stage": JUST_BOOTED}, Wait),
+        ({"stage": JUST_BOOTED, "facts": JUST_READ, "signs": LifeSigns(awaits_reading=True)}, Wait),
+        ({"stage": JUST_BOOTED, "facts": JUST_READ}, Run),
+    ],
+)
+def test_retry_waits_until_a_boot_has_ended_and_was_read(known, kind):
+    assert type(site(node("n1", **known), failed=[failure("update")]).next_step("n1")) is kind
 
 
 def test_node_that_an_operation_could_not_reach_is_brought_back_before_its_parts():
