@@ -22,14 +22,22 @@ _OF_HARMS = {
 
 
 class Causes:
-    """Remembers when each bad thing was last true."""
+    """Remembers when each bad thing was last true.
+
+    `last_setback`: by node, when it last was reset, lost its power, or got a grave fault.
+    """
 
     def __init__(self, site):
         self._site = site
         self._last = {}
+        self._grave = {}
+        self.last_setback = {}
 
     def note(self, node, cause):
         self._last[node, cause] = self._last[None, cause] = self._site.now
+
+    def note_setback(self, node):
+        self.last_setback[node] = self._site.now
 
     def sample(self, away):
         """`away`: the nodes whose outage a person or an operation has meant."""
@@ -43,8 +51,12 @@ class Causes:
             causes = {*harms, *faults, *(fault.partition("-")[0] for fault in faults)}
             if faults or harms:
                 causes.add("any")
-            if faults - {"mirror-degraded", "disk-failing", "supply-failed", "unit-failed", "unit-crash-loop"}:
+            grave = faults - {"mirror-degraded", "disk-failing", "supply-failed", "unit-failed", "unit-crash-loop"}
+            if grave:
                 causes.add("grave")
+            if grave - self._grave.get(node, set()):
+                self.note_setback(node)
+            self._grave[node] = grave
             if not machine.powered:
                 causes.add("off")
             if site.runs(node) and machine.system.current.flaw:

@@ -56,7 +56,7 @@ class Judge:
     """Attributes:
     failures: the violations so far, each once.
     acts, data: judge the invariant *harmless*.
-    hit: the nodes to which the day has done something bad. last_mishap: when, by node.
+    hit: the nodes to which the day has done something bad.
     away: the nodes that their owner has drained, switched off or booted for a rescue.
     last_change: when a machine last became better or worse.
     has_held: the owner has held an operation, or a new engine has, because the clock has jumped forward as it does
@@ -68,7 +68,6 @@ class Judge:
         self._site = site
         self.failures = {}
         self.hit = set()
-        self.last_mishap = {}
         self.away = set()
         self.has_held = False
         self.cut_off = set()
@@ -113,8 +112,8 @@ class Judge:
         self._judged = len(self._site.alerts)
 
     def has_changed_since(self, node, since):
-        """Whether the node has worked, or a new mishap may have spoilt its repair."""
-        return max(self._last_worked.get(node, 0.0), self.last_mishap.get(node, 0.0)) > since
+        """Whether the node has worked, or a setback may have spoilt its repair."""
+        return max(self._last_worked.get(node, 0.0), self.causes.last_setback.get(node, 0.0)) > since
 
     def is_waiting(self):
         """Whether a harm has neither been reported nor reached its deadline."""

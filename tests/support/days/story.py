@@ -221,7 +221,8 @@ class Story:
         self._forget_unfinished()
         record = self._site.operations()[0]
         for row in record.nodes:
-            if step_of(row, "wait-command"):  # a command is never interrupted, so a person is asked about it
+            command = step_of(row, "wait-command")
+            if command and command.result is None:  # it is never interrupted, so a person is asked about it
                 self._judge.hit.add(row.node)
                 self._judge.causes.note(row.node, "unfinished command")
         self._site.type(f"ops cancel {record.number}")
@@ -383,7 +384,6 @@ class Story:
     def mishap(self, happen, node):
         self._site.note(f"{node}: {happen.__name__.replace('_', ' ')}.")
         self._judge.hit.add(node)
-        self._judge.last_mishap[node] = self._site.now
         if happen not in (self.has_a_harmless_fault, self.loses_a_service) and self._judge.acts.asked.get(node) in (
             Asked.AT_WORK,
             Asked.OFF,
@@ -404,6 +404,7 @@ class Story:
 
     def loses_power(self, node):
         if self._site.machines[node].powered:
+            self._judge.causes.note_setback(node)
             self._site.outside(self._site.machines[node].leave, "power-lost")
 
     def is_unplugged(self, node):
@@ -518,6 +519,7 @@ class Story:
         machine = self._site.machines[node]
         if machine.powered:
             self._judge.causes.note(node, "reset")
+            self._judge.causes.note_setback(node)
             self._site.outside(lambda: machine._run(machine._reset()))
 
     def freezes(self, node):
