@@ -11,6 +11,9 @@ RUN_UNFINISHED: Final = "run-unfinished"
 OF_COMMAND: Final = (RUN_FAILED, RUN_UNFINISHED)
 """The errors of a node whose command of `reboot --run` has not ended well."""
 
+OF_LOGIN: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
+"""The errors of a node that an operation could not reach."""
+
 _INSTALLS: Final = frozenset(("install", "provision", "add", "replace", "reprovision", "decommission"))
 _RELATED: Final = (
     frozenset(("update", "rollback", "recover")),
@@ -62,6 +65,10 @@ class FailedOperation(msgspec.Struct, frozen=True):
 
     def has_disturbed(self, node: str) -> bool:
         return node in self.disturbed or node in self.went_back
+
+    def has_turned_back(self, node: str) -> bool:
+        """Whether it has rejected the system that it had activated, so that a retry would activate that again."""
+        return node in self.went_back or (self.kind == "update" and node in self.not_back)
 
     def has_unfinished_command(self, node: str) -> bool:
         row = self.row_of(node)

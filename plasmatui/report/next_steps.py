@@ -38,7 +38,7 @@ from plasmatui.model.node import Node, NodeState, PlanCheck
 from plasmatui.model.operation import BootOrder, OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.repairs import (
-    AFTER_FAILURE,
+    AFTER_COMMAND,
     DOWN,
     FAILED_OPERATION,
     OTHER_WORK,
@@ -47,6 +47,7 @@ from plasmatui.model.repairs import (
     UNDRAIN,
 )
 from plasmatui.model.repairs import RESCUE as RESCUE  # released under this module
+from plasmatui.model.retry_evidence import unread_changes
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, Power, Severity
 from plasmatui.report.merged_steps import merged as merged  # released under this module
@@ -54,7 +55,6 @@ from plasmatui.report.operation import is_queued
 from plasmatui.report.operation_steps import (
     after_early_failure,
     after_failure,
-    after_way_back,
     recipe_after,
     run,
     while_running,
@@ -103,7 +103,8 @@ class Situation:
         if state is None:
             return None
         step = self._for_finding(state, finding) if finding else self._for_node(state)
-        return self._checked(step)
+        is_checked = step is None or step is self._for_voters
+        return step if is_checked else self._checked(step)
 
     def step_after(self, operation: int) -> NextStep | None:
         """Return what follows an operation that has failed or waits for a person, from where its nodes are now."""
@@ -124,7 +125,7 @@ class Situation:
 
     def commands(self) -> list[Run]:
         """Return every command that a node's step or one of its findings would show if the planner accepted it, and
-        the repairs that follow work by hand."""
+        the repairs and retries that follow work by hand."""
         unchecked = Situation(self.states, self.groups, self.running, self.failed, self.now, self.nodes, "", True)
         steps: list[NextStep | None] = []
         for node, state in self.states.items():
@@ -205,13 +206,19 @@ class Situation:
             return Wait(f"The BMC of {state.name} has yet to say why it is off.", end) if end else None
         stage = state.stage
         changes = [attempt.end for attempt in state.attempts if attempt.succeeded]
-        changes += [self.now] if state.signs.awaits_reading else []
         changes += [stage.since] if stage is not None and stage.outcome == "healthy" else []
         changes += [state.power.since] if state.power.value is Power.ON else []  # its BMC may have been away
+        # After an election, a member catches up and its services reconnect.
+        groups = (group for group in self.groups if any(each.node == state.name for each in group.members))
+        elections = [group.since for group in groups] if is_up(state) else []
+        return self._until_read(state, changes, elections)
+
+    def _until_read(self, state: NodeState, changes: Iterable[float], elections: Iterable[float] = ()) -> Wait | None:
+        """Return the wait for the reading that monitoring has announced, or that follows these Unix seconds."""
         ends = [end_of_wait(since, NEXT_READING, self.now) for since in changes]
-        if is_up(state):  # after an election, a member catches up and its services reconnect
-            groups = (group for group in self.groups if any(each.node == state.name for each in group.members))
-            ends += (end_of_wait(group.since, ELECTION, self.now) for group in groups)
+        ends += [end_of_wait(since, ELECTION, self.now) for since in elections]
+        if state.signs.awaits_reading:
+            ends.append(self.now + NEXT_READING)
         return Wait(f"Monitoring has yet to read {state.name} again.", max(ends)) if any(ends) else None
 
     def _while_booting(self, state: NodeState) -> Wait | None:
@@ -220,14 +227,6 @@ class Situation:
         if state.stage.outcome == "running":
             return Wait(f"{state.name} is booting.", end)
         return Wait(f"The boot of {state.name} may still go on by itself.", end)
-
-    def _until_boot_is_read(self, state: NodeState) -> Wait | None:
-        """A boot may have left a disk locked, and a retry may start the services that need it."""
-        stage, system = state.stage, state.facts.system
-        end = self.now + NEXT_READING if state.signs.awaits_reading else 0.0
-        if stage is not None and stage.outcome == "healthy" and (system is None or system.at < stage.since):
-            end = max(end, end_of_wait(stage.since, NEXT_READING, self.now))
-        return Wait(f"Monitoring has yet to read {state.name} again.", end) if end else None
 
     @cached_property
     def _for_outages(self) -> dict[int, ByHand]:
@@ -261,11 +260,13 @@ class Situation:
         then = _repair_afterwards(step)
         if not isinstance(step, ByHand) or then is None:
             return step
-        for node in self._known(then):
+        # A retry may take thousands of other nodes. Their own steps, and its plan, say what speaks against those.
+        own = replace(then, nodes=step.nodes)
+        for node in self._known(own):
             if (check := self._check_of(node, then)) is not None and check.override:
                 voters = self._for_other_voters(node) if check.protects_quorum else None
-                return voters or _with_refusal(self._with_hazards(step, then), then, check)
-        return self._with_hazards(step, then)
+                return voters or _with_refusal(self._with_hazards(step, own), then, check)
+        return self._with_hazards(step, own)
 
     @cached_property
     def _retries(self) -> dict[Run, NextStep]:
@@ -299,10 +300,6 @@ class Situation:
                 return voters  # with the majority back, no override is needed
             if check.refusal:
                 return _with_refusal(self._with_hazards(ByHand(step.why, FAILED_OPERATION, nodes), step), step, check)
-        if any(each.number == step.retry_of and each.kind == "recover" for each in self.failed):
-            # It would choose its acts anew, and only a cause is evidence for a repair.
-            doubt = "Retry it only if a repair is still needed."
-            return self._with_hazards(_doubted(step, doubt, AFTER_FAILURE, nodes), step)
         return self._unless_hazardous(step) or step
 
     def _unless_hazardous(self, step: NextStep | None) -> NextStep | None:
@@ -311,7 +308,9 @@ class Situation:
         return _doubted(step, " ".join(each.text for each in hazards), hazards[0].recipe, self._known(step))
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
-        return replace(step, what=" ".join((step.what, *(each.text for each in self._hazards(command)))))
+        """The step of a failed `--run` command says already that it has failed."""
+        unnamed = (each for each in self._hazards(command) if not each.recipe == step.recipe == AFTER_COMMAND)
+        return replace(step, what=" ".join((step.what, *(each.text for each in unnamed))))
 
     def _hazards(self, command: Run) -> list[Hazard]:
         """Without a word of the planner, a command may do anything."""
@@ -409,25 +408,13 @@ class Situation:
             return treatment_of(state, Cause.UNFINISHED_DRAIN, failure, is_rented=self._is_rented(node))
         if failure is None or state.expected is Expected.OFF:
             return None
-        has_turned_back = node in failure.went_back or (failure.kind == "update" and node in failure.not_back)
-        if (has_turned_back or failure.kind == "reboot") and state.finding(GENERATION_DRIFT):
+        if (failure.has_turned_back(node) or failure.kind == "reboot") and state.finding(GENERATION_DRIFT):
             return None  # its next boot would start another system, and that warning has the step
-        if has_turned_back:
-            return after_way_back(node, failure)
-        if state.holds_system and (waiting := self._while_booting(state) or self._until_boot_is_read(state)):
-            return waiting
-        unread = (each for each in state.attempts if each.operation == failure.number and each.cause and not each.over)
-        if (attempt := next(unread, None)) is not None:
-            return self._until_read(state, failure, attempt.end)
-        return after_failure(state, failure, recipe_after(failure))
-
-    def _until_read(self, state: NodeState, failure: FailedOperation, since: float) -> NextStep:
-        """A failed repair is retried only once its cause was seen to be gone, since it would do all the same again."""
-        if end := end_of_wait(since, NEXT_READING, self.now):
-            return Wait(f"Monitoring has yet to read {state.name} again.", end)
         step = after_failure(state, failure, recipe_after(failure))
-        doubt = f"Nothing has shown since that {state.name} is well."
-        return _doubted(step, doubt, recipe_after(failure), (state.name,)) if isinstance(step, Run) else step
+        offers_retry = not isinstance(step, ByHand) or step.then is not None
+        if not offers_retry or not state.holds_system:
+            return step
+        return self._while_booting(state) or self._until_read(state, unread_changes(state, failure)) or step
 
     def _is_rented(self, node: str) -> bool:
         return node in self.nodes and bool(self.nodes[node].outside_address)
@@ -453,8 +440,10 @@ class Situation:
 
 
 def _repair_afterwards(step: NextStep | None) -> Run | None:
-    """Return the command that follows work by hand, if it is that of a treatment and has no override yet."""
+    """Return the command that follows work by hand, if it is a retry or that of a treatment, without an override."""
     then = step.then if isinstance(step, ByHand) else None
+    if then is not None and then.retry_of:
+        return then if then.options == (str(then.retry_of),) else None
     if then is None or then.order is None or then.order not in _REPAIRS:
         return None
     return then if then.options == run(then.order, "").options else None

@@ -9,7 +9,6 @@ from functools import lru_cache
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
-from plasmatui.model.health import fails_again
 from plasmatui.model.judgement import is_up
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
@@ -17,6 +16,7 @@ from plasmatui.model.operation import OperationRecord, Order, ProvisionOrder
 from plasmatui.model.order import command_line
 from plasmatui.model.repairs import AFTER_COMMAND, AFTER_FAILURE, FAILED_INSTALLATION, FAILED_OPERATION, FAILED_UPDATE
 from plasmatui.model.retries import can_start_anew
+from plasmatui.model.retry_evidence import has_stopped_halfway, is_cause_gone, unread_changes
 from plasmatui.report.operation import asks
 
 LAST_LINES = 3
@@ -76,29 +76,46 @@ def recipe_after(failure: FailedOperation) -> Recipe:
 def after_failure(
     state: NodeState, failure: FailedOperation, recipe: Recipe, states: Mapping[str, NodeState] | None = None
 ) -> NextStep:
-    """Return the retry of a failed operation, unless that has failed too, or would meet the same cause. `states` is
-    ignored, and kept for programs of version 0.10.0."""
-    number, retry = failure.number, retry_of(failure)
-    what = f"Remove the cause that `plasmatui ops show {number}` names."
+    """Return the retry of a failed operation if there is evidence for it, or else what a person must decide. `states`
+    is ignored, and kept for programs of version 0.10.0."""
+    if not has_stopped_halfway(state, failure):
+        return _before_repeating(state, failure, recipe)
+    if not is_cause_gone(state, failure):
+        return _before_retry(state, failure, recipe, _remove_cause(failure))
+    if unread_changes(state, failure):
+        return _before_retry(state, failure, recipe, f"Nothing has shown since that {state.name} is well.")
+    return retry_of(failure)
+
+
+def _remove_cause(failure: FailedOperation) -> str:
+    return f"Remove the cause that `plasmatui ops show {failure.number}` names."
+
+
+def _before_retry(state: NodeState, failure: FailedOperation, recipe: Recipe, advice: str) -> ByHand:
+    retry = retry_of(failure)
+    sentences = [f"Operation {failure.number} has failed again." if failure.is_retry else retry.why, advice]
+    # A drained node has no finding for these, but they fail each health gate.
+    unready = tuple(each.service for each in state.facts.workloads if each.ready is False)
+    if unready:
+        sentences.append(f"{state.name} is not ready in {', '.join(unready)}.")
+    return ByHand(" ".join(sentences), recipe, (state.name,), unready, then=retry)
+
+
+def _before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand:
+    """Say what a retry would do a second time."""
+    node, operation = state.name, f"operation {failure.number} ({failure.words})"
+    if failure.has_turned_back(node):
+        return after_way_back(node, failure)
     if failure.wipes and state.holds_system:
-        way_on = f"Retry operation {number} ({failure.words}) only if you still want to overwrite its data."
-        return ByHand(f"{state.name} still holds its system. {what} {way_on}", recipe, (state.name,))
+        way_on = f"Retry {operation} only if you still want to overwrite its data."
+        return ByHand(f"{node} still holds its system. {_remove_cause(failure)} {way_on}", recipe, (node,))
     if failure.kind in ("boot", "power") and state.holds_system and is_up(state):
-        what = f"{state.name} runs its system. Retry operation {number} ({failure.words}) only if you still need it."
-        return ByHand(what, recipe, (state.name,))
-    if state.name in failure.achieved:
-        return _after_achieved(state.name, failure)
+        return ByHand(f"{node} runs its system. Retry {operation} only if you still need it.", recipe, (node,))
+    if node in failure.achieved:
+        return _after_achieved(node, failure)
     if failure.runs_command:
-        return _after_command(state.name, failure)
-    if failure.is_retry:
-        # A drained node has no finding for these, but they fail each health gate.
-        unready = tuple(each.service for each in state.facts.workloads if each.ready is False)
-        if unready:
-            what += f" {state.name} is not ready in {', '.join(unready)}."
-        return ByHand(f"Operation {number} has failed again. {what}", recipe, (state.name,), unready, then=retry)
-    if fails_again(error_on(state.name, failure)):
-        return ByHand(f"{retry.why} {what}", recipe, (state.name,), then=retry)
-    return retry
+        return _after_command(node, failure)
+    return _before_retry(state, failure, recipe, f"{_remove_cause(failure)} Retry it only if you still need it.")
 
 
 def after_way_back(node: str, failure: FailedOperation) -> ByHand:

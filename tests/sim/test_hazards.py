@@ -502,6 +502,14 @@ def test_no_service_is_started_and_nothing_rebooted_again_after_a_boot_with_a_lo
 
 
 @many
+def test_locked_disk_is_read_also_by_an_engine_that_has_never_monitored_the_node():
+    with scene_of(Shape(has_voters=True, workers=1, is_monitored=False)) as scene:
+        scene.story.has_a_disk_unlocked_by_hand(scene.node)
+        ran = scene.type("reboot NODE -y --settle 60")
+        assert (ran.code, "is not mounted" in " ".join((ran.out + ran.err).split())) == (1, True), ran
+
+
+@many
 def test_command_that_has_succeeded_is_not_offered_again():
     with scene_of(SERVICES) as scene:
         fail_gate_for_a_locked_disk(scene, "reboot NODE --run true")
@@ -530,3 +538,19 @@ def test_service_that_was_only_slow_is_returned_by_a_command():
         assert (ran.code, "yet to read" in ran.out + ran.err) == (1, False), ran
         scene.story.wait(300)
         assert [step["command"] for step in scene.day.owner.steps()] == [f"plasmatui undrain {scene.node}"]
+
+
+# The evidence for a retry
+
+
+@many
+def test_reboot_that_had_no_login_is_proposed_again_once_a_login_works():
+    with scene_of(PLAIN) as scene:
+        number = scene.start("reboot @all --settle 20")
+        scene.fault("ssh-refused")
+        assert scene.until_it_ends_or_asks(number).error == "ssh-refused", scene.told
+        scene.follow_proposals(lambda: False, 120)
+        assert not scene.day.judge.acts.proposed, scene.told
+        scene.clear("ssh-refused")
+        scene.follow_proposals(lambda: scene.boots, 400)
+        assert scene.boots == 1, scene.told

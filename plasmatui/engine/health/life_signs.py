@@ -18,6 +18,7 @@ from plasmatui.journal.memory import Memory
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.event import LifeSignsSeen
 from plasmatui.model.evidence import end_of_boot, failed_services
+from plasmatui.model.failed import OF_LOGIN
 from plasmatui.model.life_signs import LastScreen, LifeSigns, Passphrase
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
@@ -51,7 +52,6 @@ LOCK_UP_PAUSE: Final = 120.0
 """Seconds for which reports of a lock-up must have gone on, and the longest pause between them. A stuck CPU is
 reported again after twice `watchdog_thresh`, 20 s by default. A paused virtual machine reports all its CPUs once."""
 
-_OF_SSH: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 _OF_A_BOOT: Final = (SignalKind.PXE_START, SignalKind.DISK_LOADER, SignalKind.KERNEL, SignalKind.LOGIN)
 
 
@@ -183,7 +183,7 @@ class LifeSignWatch:
         if disrupts_machine(row):  # a reset may begin a self-test that nothing else shows
             self._node(row.node).moved = time.monotonic()
             self._node(row.node).last_lock_up = -math.inf
-        if row.state.ended and row.error in _OF_SSH and row.node in self._store.states:
+        if row.state.ended and row.error in OF_LOGIN and row.node in self._store.states:
             self.login_failed(row.node, of_operation=True)
             self.read_soon(row.node)
 

@@ -24,7 +24,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import FindingCleared, FindingRaised, HealthSeen
-from plasmatui.model.evidence import accepts_login, unless_future
+from plasmatui.model.evidence import accepts_login, is_cordoned, unless_future
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import (
@@ -214,7 +214,9 @@ class Machines:
         if system is None or system.kind is SystemKind.INSTALLER or not accepts_login(state):
             return False
         last_read = self._read_boots.get(state.name) or self.parts(state.name).boot_id
-        return last_read not in ("", system.boot_id)
+        if not last_read:  # an engine without listeners reads no node, unless a step would start its services
+            return state.holds_system and is_cordoned(state)
+        return last_read != system.boot_id
 
     def has_services(self, node: str) -> bool:
         profile = self._inventory().profiles.get(self._store.nodes[node].profile)

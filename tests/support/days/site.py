@@ -50,6 +50,7 @@ class Shape:
         has_window: the maintenance window opens in three days.
         is_rented: the nodes without a BMC are rented servers, which are reached by SSH alone.
         has_vms: the workers have virtual machines, which a drain migrates.
+        is_monitored: it has the hook `notify`. Otherwise the engine reads a node only for a command.
     """
 
     has_voters: bool = False
@@ -60,6 +61,7 @@ class Shape:
     workers: int = 0
     cluster: str = ""
     has_vms: bool = False
+    is_monitored: bool = True
 
     @property
     def nodes(self):
@@ -125,7 +127,9 @@ def _inventory(text, shape):
     if shape.has_window:
         window = f"{DAYS[(time.localtime().tm_wday + 3) % 7]} 02:00-04:00"
         text = text.replace("policy: {", f"policy: {{windows: ['{window}'], ")
-    return text + "hooks: {notify: ['true']}\n"
+    if shape.is_monitored:
+        text += "hooks: {notify: ['true']}\n"
+    return text
 
 
 class Site:
@@ -161,6 +165,8 @@ class Site:
             assert self.type(f"provision {node} --confirm {node}").code == 0, self.story
         for node in self.shape.without_bmc:  # only a first login shows that such a machine has a system
             assert (ran := self._run(f"reboot {node} --plan")).code == 0, ran
+        if not self.shape.is_monitored:
+            return
         self._run("health --systems")
         time.sleep(20)
         assert "workload-unreadable" not in self._run("nodes --json").out

@@ -44,7 +44,7 @@ def site(*states, failed=()):
     return Situation({state.name: state for state in states}, (), {}, failed, NOW, cluster="lab")
 
 
-def failure(kind, error="timeout", **fields):
+def failure(kind, error="refused", **fields):
     return FailedOperation(7, kind, kind, 200.0, (NodeRecord("n1", OperationState.FAILED, error=error),), **fields)
 
 
@@ -324,7 +324,7 @@ def test_step_after_a_failed_operation_follows_from_where_the_node_is():
     assert step(node("n1", "generation-drift"), went_back=("n1",)).line == "rollback n1"
     assert step(node("n1", "emergency-shell", stage=STOPPED)).line == "recover n1"
     assert step(node("n1", signs=SILENT), "ssh-lost").then.line == "recover n1"
-    assert step(node("n1"), "ssh-lost").line == "ops retry 7"
+    assert step(node("n1", facts=JUST_READ), "ssh-lost").line == "ops retry 7"
     assert isinstance(step(node("n1"), is_retry=True), ByHand)
 
 
@@ -382,6 +382,7 @@ JUST_READ = NodeFacts(system=SystemFacts(NOW - 1, SystemKind.NIXOS))
     [
         ({"stage": StageState(Stage.POWERING_ON, NOW - 5, begin=NOW - 5, outcome="running")}, Wait),
         ({"stage": JUST_BOOTED}, Wait),
+        ({"stage": replace(JUST_BOOTED, since=NOW - 300)}, ByHand),
         ({"stage": JUST_BOOTED, "facts": JUST_READ, "signs": LifeSigns(awaits_reading=True)}, Wait),
         ({"stage": JUST_BOOTED, "facts": JUST_READ}, Run),
     ],
@@ -390,12 +391,59 @@ def test_retry_waits_until_a_boot_has_ended_and_was_read(known, kind):
     assert type(site(node("n1", **known), failed=[failure("update")]).next_step("n1")) is kind
 
 
+READ_BEFORE = NodeFacts(system=SystemFacts(150.0, SystemKind.NIXOS))
+BLANK = {"holds_system": False}
+
+
+@pytest.mark.parametrize(
+    ("failed", "known", "is_proposed"),
+    [
+        (failure("update", "ssh-lost"), {"facts": JUST_READ}, True),
+        (failure("update", "ssh-lost"), {"facts": READ_BEFORE}, False),
+        (failure("update", "ssh-lost", is_retry=True), {"facts": JUST_READ}, False),
+        (failure("set-bios", "bmc-unreachable"), {}, True),
+        (failure("set-bios", "bmc-unreachable"), {"bmc": BmcState(BmcStatus.WAITING)}, False),
+        (failure("reboot", "refused"), {}, True),
+        (failure("reboot", "refused", runs_command=True), {}, False),
+        (failure("reboot", "refused", achieved=("n1",), not_begun=("n2",)), {}, False),
+        (failure("reboot", "uncertain"), {"facts": JUST_READ}, False),
+        (failure("drain", "timeout"), {"facts": JUST_READ}, False),
+        (failure("update", "of-a-later-version"), {"facts": JUST_READ}, False),
+        (failure("provision", "timeout"), BLANK, True),
+        (failure("provision", "build-failed"), BLANK, False),
+        (failure("power", "bmc-unreachable"), BLANK, False),
+        (failure("decommission"), BLANK, False),
+        (failure("own"), {}, False),
+        (failure("restart-bmc"), {}, False),
+        (failure("unknown"), {}, False),
+    ],
+)
+def test_retry_is_a_command_only_if_it_finishes_work_whose_cause_was_seen_to_be_gone(failed, known, is_proposed):
+    step = site(node("n1", **known), failed=[failed]).next_step("n1")
+    assert gist(step) == ("ops retry 7" if is_proposed else "by hand, ops retry 7")
+
+
+def test_retry_for_afterwards_names_what_speaks_against_it():
+    failed = [failure("update", "timeout")]
+    assert "has staged a system" in site(node("n1", is_staged=True), failed=failed).next_step("n1").what
+    guarded = site(node("n1", plan_checks=(replace(GUARDED[0], command="ops retry 7"),)), failed=failed)
+    assert [each.line for each in guarded.commands()] == ["ops retry 7"]
+    assert "would be refused: etcd would be left" in guarded.next_step("n1").what
+
+
+def test_step_for_a_missing_voter_is_the_same_on_each_node():
+    off = node("n1", "quorum-lost", "power-lost", "storage-missing", **LOST_MAINS)
+    situation = site(off, node("n2", "quorum-lost"))
+    assert situation.next_step("n2") == situation.next_step("n1")
+    assert situation.next_step("n2").what.count("has lost a file system") == 1
+
+
 def test_node_that_an_operation_could_not_reach_is_brought_back_before_its_parts():
     lost = [failure("undrain", "ssh-lost")]
     assert site(node("n1", "storage-missing", signs=SILENT), failed=lost).next_step("n1").then.name == "recover"
     has_booted = node("n1", "storage-missing", stage=StageState(Stage.FIRST_BOOT, 300.0, outcome="healthy"))
     assert site(has_booted, failed=lost).next_step("n1").recipe.page == "disks"
-    assert site(node("n1", "drain-ended"), failed=lost).next_step("n1").name == "ops retry"
+    assert site(node("n1", "drain-ended", facts=JUST_READ), failed=lost).next_step("n1").name == "ops retry"
 
 
 def test_failed_reboot_is_not_retried_while_another_system_would_boot():
@@ -454,7 +502,7 @@ TRIED = Attempt("recover", 200.0, False, Cause.BOOT, operation=7)
         (node("n1", flags=("cordoned",)), failure("reboot", "run-failed", runs_command=True), "by hand, ops retry 7"),
         (node("n1", may_write_firmware=True), failure("reboot"), "by hand, ops retry 7"),
         (node("n1"), failure("power"), "by hand"),
-        (node("n1", holds_system=False), failure("power"), "ops retry 7"),
+        (node("n1", holds_system=False), failure("power"), "by hand, ops retry 7"),
         (node("n1", is_staged=True), failure("update"), "by hand, ops retry 7"),
         (node("n1", expected=Expected.RESCUE), failure("update"), "by hand, ops retry 7"),
         (node("n1"), failure("update", retried=("n1", "removed")), "ops retry 7"),
@@ -496,7 +544,7 @@ def test_retry_is_no_step_of_a_node_that_needs_another_one_first():
 
 
 def test_step_after_an_operation_is_not_that_of_another():
-    other = replace(failure("update"), number=8, nodes=(NodeRecord("n2", OperationState.FAILED, error="timeout"),))
+    other = replace(failure("update"), number=8, nodes=(NodeRecord("n2", OperationState.FAILED, error="refused"),))
     situation = site(node("n1"), node("n2"), failed=(failure("update"), other))
     assert [gist(situation.step_after(number)) for number in (7, 8, 9)] == ["ops retry 7", "ops retry 8", None]
 

@@ -1,0 +1,61 @@
+"""The evidence for a retry: our own operation has stopped halfway, and its cause was seen to be gone.
+
+Both are lists of what counts. The retry of any other operation, or after any other error, is left to a person.
+"""
+
+from typing import Final
+
+from plasmatui.model.failed import OF_LOGIN, FailedOperation
+from plasmatui.model.health import fails_again
+from plasmatui.model.node import NodeState
+from plasmatui.model.words import BmcStatus
+
+_REACH_A_STATE: Final = frozenset((
+    "update", "rollback", "drain", "undrain", "backup", "certs-rotate", "sshkeys-rotate",
+    "set-bios", "set-bmc-password", "identify",
+))  # fmt: skip
+"""Kinds of operations whose second run only finishes the first."""
+
+_BRING_UP: Final = frozenset(("boot", "install", "provision", "add", "replace", "reprovision"))
+"""Kinds that can lose nothing on a machine without a system."""
+
+_OF_BMC: Final = ("bmc-unreachable", "bmc-auth", "bmc-login", "bmc-session-limit", "bmc-reset")
+_OF_GUARDS: Final = ("refused", "busy")
+
+
+def has_stopped_halfway(state: NodeState, failure: FailedOperation) -> bool:
+    """Whether a retry would only do on this node what the operation has left undone."""
+    if failure.kind in _REACH_A_STATE:
+        return not failure.has_turned_back(state.name)
+    if failure.kind == "reboot":
+        return not failure.runs_command and state.name not in failure.achieved
+    return failure.kind in _BRING_UP and not state.holds_system
+
+
+def is_cause_gone(state: NodeState, failure: FailedOperation) -> bool:
+    """Whether the source that has shown a node's error now shows its end. After a failed retry, it has misled us."""
+    row = failure.row_of(state.name)
+    if row is None or failure.is_retry:
+        return False
+    if failure.kind in _BRING_UP:  # nothing reads such a machine, so only a second try can tell
+        return not fails_again(row.error)
+    if row.error in OF_LOGIN:
+        return _has_logged_in_since(state, failure.end)
+    if row.error in _OF_BMC:
+        return state.bmc.status is BmcStatus.UP and not state.bmc.finding
+    return row.error in _OF_GUARDS  # the guards are asked before any command is proposed
+
+
+def unread_changes(state: NodeState, failure: FailedOperation) -> list[float]:
+    """Return the Unix seconds of a boot, and of a failed repair, after which the node was not seen to be well. A boot
+    may have left a disk locked, and a retry may start the services that need it."""
+    repairs = (each for each in state.attempts if each.operation == failure.number and each.cause)
+    changes = [each.end for each in repairs if not each.over]
+    boot = state.stage if state.holds_system else None
+    if boot is not None and boot.outcome == "healthy" and not _has_logged_in_since(state, boot.since):
+        changes.append(boot.since)
+    return changes
+
+
+def _has_logged_in_since(state: NodeState, since: float) -> bool:
+    return state.facts.system is not None and state.facts.system.at >= since
