@@ -12,6 +12,7 @@ from plasmatui.model.node import BmcState, NodeState
 from plasmatui.model.operation import BootOrder, NodeRecord, StepRecord
 from plasmatui.model.parts import PartKind
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
+from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import plain
@@ -105,6 +106,23 @@ async def test_a_command_for_only_some_nodes_of_a_problem_names_them(cockpit):
     async with cockpit(world, (160, 48), grid=True) as ui:
         await ui.settle(lambda: "node[08-09]" in ui.main.view.problems.text)
         assert squeezed(ui.main.view.problems.text)[0].endswith("F power on node08")
+
+
+@pytest.mark.parametrize(
+    ("reasons", "others", "expected"),
+    [
+        ((OffReason.MAINS,), ("node08",), "F power on node08"),
+        ((), ("node08", "node09"), "F check, then power on 'node[08-09]'"),
+    ],
+)
+async def test_overheated_node_does_not_hide_the_step_of_the_others_that_are_off(cockpit, reasons, others, expected):
+    world = three_faults()
+    off = world.states["node08"]
+    world.states["node07"] = replace(off, name="node07", why_off=WhyOff((OffReason.HEAT,)))
+    world.states |= {name: replace(off, name=name, why_off=WhyOff(reasons)) for name in others}
+    async with cockpit(world, (160, 48), grid=True) as ui:
+        await ui.settle(lambda: "node[07-" in ui.main.view.problems.text)
+        assert problem_rows(ui.context, ui.context.problems, 100)[0].plain.endswith(expected)
 
 
 async def test_details_wrap_only_into_lines_that_are_free(cockpit):

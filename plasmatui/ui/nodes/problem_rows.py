@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from rich.cells import cell_len
 
 from plasmatui import units
-from plasmatui.model.next_step import ByHand, Run, Wait
+from plasmatui.model.next_step import ByHand, Wait
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST
 from plasmatui.report.problems import Problem, Source
@@ -107,7 +107,8 @@ def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
     if problem.source is Source.HELD:
         return [[(f"  {context.keymap.first('global.answer')}", _KEY), (" answer", "")]]
     short = "check" if isinstance(step, ByHand) else step.name.removeprefix("ops ")
-    is_for_some = isinstance(step, Run) and set(step.nodes) < set(sample)  # the others need something else
+    # The others need something else. A sample of many nodes cannot say which those are.
+    is_for_some = sample == problem.nodes and set(step.nodes) < set(sample)
     long = label_of(step, () if is_for_some else problem.nodes)
     return [[(f"  {keys}", _KEY), (f" {label}", "")] for label in (long, short)]
 

@@ -62,7 +62,14 @@ def step_of_problem(context: Context, problem: Problem) -> NextStep | None:
         return None
     if problem.key == QUORUM_LOST:
         return _first_to_do(situation.steps(problem.nodes))
-    return _first_to_do(merged(situation.next_step(name, problem.finding.id) for name in problem.nodes))
+    steps = merged(situation.next_step(name, problem.finding.id) for name in problem.nodes)
+    return max(steps, key=_benefit, default=None)
+
+
+def _benefit(step: NextStep) -> tuple[bool, int]:
+    """A command comes before work by hand, and then the step for more nodes. So one machine that has overheated does
+    not stand in the way of a rack that has lost its mains."""
+    return isinstance(step, Run), 0 if isinstance(step, Wait) else len(step.nodes)
 
 
 def offered(step: ByHand) -> Run | None:
