@@ -10,7 +10,7 @@ import time
 from plasmatui.engine.ports import ClientId
 from plasmatui.engine.process.previous_engine import ALIVE_PACE
 from plasmatui.model.bmc import Device
-from plasmatui.model.operation import PowerOrder
+from plasmatui.model.operation import BootOrder, PowerOrder
 from plasmatui.operations.runner.runner import STALE
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.host.mounts import VAULT_SERVICES, is_vault_locked
@@ -242,10 +242,21 @@ class Story:
         site.note("The engine is killed.")
         unrepeatable = (each for each in site.operations() if isinstance(each.order, PowerOrder))
         self._judge.cut_off.update(each.number for each in unrepeatable)
+        self._note_undatable_boots()
         site.terminal.kill_engine()
         self._judge.acts.typing.clear()  # their sessions end with it
         self._killed_at = self._recent_time()
         self._endings.append((site.now + self._chance.choice((5, 60, 400)), self._start_engine))
+
+    def _note_undatable_boots(self):
+        """The boot servers keep their time when our clock jumps ahead, and that is a fault of the site. Their log of a
+        boot that no engine has watched is then older than its command, so it may be that of an earlier installer."""
+        if sum(seconds for _, seconds in self._clock_jumps) <= 0:
+            return
+        boots = (each for each in self._site.operations() if isinstance(each.order, BootOrder) and not each.order.disk)
+        for node in (row.node for record in boots for row in record.nodes):
+            self._site.note(f"The boot of {node} is logged with a wrong clock.")
+            self._judge.hit.add(node)
 
     def _start_engine(self):
         self._site.note("An engine starts.")
