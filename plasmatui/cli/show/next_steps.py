@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from plasmatui.cli.hints import pasteable
 from plasmatui.cli.output import clean, note
 from plasmatui.cli.sets import fold
+from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Finding
 from plasmatui.report.advice import command_of, step_json, step_text
@@ -44,7 +45,8 @@ def _line(problem: Problem, nodes: list[str], step: NextStep) -> str:
     if problem.source is Source.NODE and problem.key != QUORUM_LOST:
         concerned = () if isinstance(step, Wait) else step.nodes
         subject = fold([name for name in nodes if name in concerned] or nodes)
-    if isinstance(step, Run) and set(step.nodes) <= set(problem.nodes):
+    is_only_symptom = problem.finding.id in OF_SERVICES
+    if isinstance(step, Run) and set(step.nodes) <= set(problem.nodes) and not is_only_symptom:
         step = replace(step, why="")
     elif isinstance(step, ByHand) and is_only_definition(step, problem.finding):
         step = replace(step, what="")

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from plasmatui.base.pages import help_command
 from plasmatui.cli.main import run
+from plasmatui.cli.show.next_steps import print_problems
 from plasmatui.model import repairs
 from plasmatui.model.diagnosis import Cause
 from plasmatui.model.expected import Expected
@@ -78,6 +79,11 @@ def test_step_of_a_machine_that_is_off_waits_for_its_bmc_and_then_has_its_word()
     assert gist(site(off).next_step("n1")) == "wait"
     for reasons, words in (((), "does not say why"), ((OffReason.HEAT,), "it overheated")):
         assert words in site(replace(off, why_off=WhyOff(reasons))).next_step("n1").what
+
+
+def test_printed_command_for_a_silent_service_names_its_evidence(capfd):
+    print_problems(site(node("n1", "service-silent", signs=replace(SILENT, is_locked_up=True))), ["n1"])
+    assert "its kernel is locked up. Run `plasmatui recover n1`" in " ".join(capfd.readouterr().err.split())
 
 
 def test_node_without_a_problem_has_no_step():
