@@ -14,6 +14,8 @@ OF_COMMAND: Final = (RUN_FAILED, RUN_UNFINISHED)
 OF_LOGIN: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 """The errors of a node that an operation could not reach."""
 
+POWER_CUT: Final = "power-cut"
+
 _INSTALLS: Final = frozenset(("install", "provision", "add", "replace", "reprovision", "decommission"))
 _RELATED: Final = (
     frozenset(("update", "rollback", "recover")),
@@ -60,6 +62,10 @@ class FailedOperation(msgspec.Struct, frozen=True):
         """Whether a retry may wipe disks."""
         return self.kind in _INSTALLS or self.kind in ("restore", "recover-cluster")
 
+    @property
+    def changes_system(self) -> bool:
+        return self.kind in ("update", "rollback", "recover")
+
     def row_of(self, node: str) -> NodeRecord | None:
         return next((row for row in self.nodes if row.node == node), None)
 
@@ -67,8 +73,8 @@ class FailedOperation(msgspec.Struct, frozen=True):
         return node in self.disturbed or node in self.went_back
 
     def has_turned_back(self, node: str) -> bool:
-        """Whether it has rejected the system that it had activated, so that a retry would activate that again."""
-        return node in self.went_back or (self.kind == "update" and node in self.not_back)
+        """Whether it has begun to undo its change, so that a retry would bring back what it has rejected."""
+        return node in self.went_back or node in self.not_back
 
     def has_unfinished_command(self, node: str) -> bool:
         row = self.row_of(node)

@@ -62,8 +62,6 @@ _RULES: Final = {
     HazardKind.BUSY: _Rule((Effect.STOPS_MACHINE,), OTHER_WORK),
 }
 
-_CHANGE_SYSTEMS: Final = ("update", "rollback", "recover")
-
 
 @dataclass(frozen=True)
 class Hazard:
@@ -124,7 +122,7 @@ def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Ite
         return
     if state.is_staged:
         yield Hazard(HazardKind.STAGED_SYSTEM, f"A person has staged a system for the next boot of {node}.")
-    is_left_by_us = any(each.kind in _CHANGE_SYSTEMS and each.has_disturbed(node) for each in own_failures)
+    is_left_by_us = any(each.changes_system and each.has_disturbed(node) for each in own_failures)
     if state.finding(GENERATION_DRIFT) and not is_left_by_us:
         text = f"{node} runs another system than it boots next, so somebody may be testing one."
         yield Hazard(HazardKind.TESTED_SYSTEM, text)

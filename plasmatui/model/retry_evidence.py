@@ -5,7 +5,7 @@ Both are lists of what counts. The retry of any other operation, or after any ot
 
 from typing import Final
 
-from plasmatui.model.failed import OF_LOGIN, FailedOperation
+from plasmatui.model.failed import OF_LOGIN, POWER_CUT, FailedOperation
 from plasmatui.model.health import fails_again
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import BmcStatus
@@ -39,7 +39,7 @@ def is_cause_gone(state: NodeState, failure: FailedOperation) -> bool:
         return False
     if failure.kind in _BRING_UP:  # nothing reads such a machine, so only a second try can tell
         return not fails_again(row.error)
-    if row.error in OF_LOGIN:
+    if row.error in (*OF_LOGIN, POWER_CUT):
         return _has_logged_in_since(state, failure.end)
     if row.error in _OF_BMC:
         return state.bmc.status is BmcStatus.UP and not state.bmc.finding

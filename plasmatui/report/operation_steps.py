@@ -104,7 +104,7 @@ def _before_retry(state: NodeState, failure: FailedOperation, recipe: Recipe, ad
 def _before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe) -> ByHand:
     """Say what a retry would do a second time."""
     node, operation = state.name, f"operation {failure.number} ({failure.words})"
-    if failure.has_turned_back(node):
+    if failure.changes_system and failure.has_turned_back(node):
         return after_way_back(node, failure)
     if failure.wipes and state.holds_system:
         way_on = f"Retry {operation} only if you still want to overwrite its data."
@@ -124,8 +124,8 @@ def after_way_back(node: str, failure: FailedOperation) -> ByHand:
         what = f"{node} runs its previous system again. Correct the configuration before the next update."
     else:
         what = (
-            f"An update has failed on {node}, and so has its rollback. "
-            f"Remove the cause that `plasmatui ops show {failure.number}` names before the next update."
+            f"Operation {failure.number} ({failure.words}) has failed on {node}, and so has the return to its previous "
+            f"system. {_remove_cause(failure)}"
         )
     return ByHand(what, FAILED_UPDATE, (node,))
 

@@ -11,6 +11,7 @@ from typing import Final
 from plasmatui import units
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
+from plasmatui.model.failed import POWER_CUT as POWER_CUT  # released under this module
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Power
@@ -24,7 +25,6 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.text import last_lines
 
 SHUTDOWN_HANGS: Final = "shutdown-hangs"
-POWER_CUT: Final = "power-cut"
 STALLED: Final = "stalled"
 
 PRESS: Final = "press its power button now"

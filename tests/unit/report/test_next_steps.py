@@ -373,10 +373,11 @@ def test_node_whose_old_system_failed_too_is_not_simply_undrained():
     assert gist(site(cordoned, failed=[failure("update")]).next_step("n1")) == "undrain n1"
 
 
-def test_update_whose_rollback_has_failed_is_not_retried_once_the_node_serves_again():
-    step = site(node("n1"), failed=[failure("update", not_back=("n1",))]).next_step("n1")
-    assert (step.then, "so has its rollback" in step.what) == (None, True)
-    assert site(node("n1"), failed=[failure("update")]).next_step("n1").name == "ops retry"
+@pytest.mark.parametrize("kind", ["update", "rollback"])
+def test_change_that_has_failed_on_both_systems_is_not_retried_once_the_node_serves_again(kind):
+    step = site(node("n1"), failed=[failure(kind, not_back=("n1",))]).next_step("n1")
+    assert (gist(step), "so has the return" in step_text(step)) == ("by hand", True)
+    assert site(node("n1"), failed=[failure(kind)]).next_step("n1").name == "ops retry"
 
 
 JUST_BOOTED = StageState(Stage.FIRST_BOOT, NOW - 5, outcome="healthy")
@@ -407,6 +408,8 @@ BLANK = {"holds_system": False}
         (failure("update", "ssh-lost"), {"facts": JUST_READ}, True),
         (failure("update", "ssh-lost"), {"facts": READ_BEFORE}, False),
         (failure("update", "ssh-lost", is_retry=True), {"facts": JUST_READ}, False),
+        (failure("undrain", "power-cut"), {"facts": JUST_READ}, True),
+        (failure("undrain", "power-cut"), {"facts": READ_BEFORE}, False),
         (failure("set-bios", "bmc-unreachable"), {}, True),
         (failure("set-bios", "bmc-unreachable"), {"bmc": BmcState(BmcStatus.WAITING)}, False),
         (failure("reboot", "refused"), {}, True),
@@ -419,6 +422,8 @@ BLANK = {"holds_system": False}
         (failure("provision", "build-failed"), BLANK, False),
         (failure("power", "bmc-unreachable"), BLANK, False),
         (failure("decommission"), BLANK, False),
+        (failure("certs-rotate"), {}, True),
+        (failure("certs-rotate", went_back=("n1",)), {}, False),
         (failure("own"), {}, False),
         (failure("restart-bmc"), {}, False),
         (failure("unknown"), {}, False),
