@@ -31,7 +31,7 @@ REPAIRS = {
 
 AFTER_COMMAND = "when-a-command-fails-or-a-node-does-not-come-back"
 NAMED_BY_BMC = {"thermal-trip": "overheated", "lid-open": "lid is open"}
-"""The faults that this recipe removes only if the step names them."""
+"""The faults that this recipe removes only if the step names them, or if no BMC could."""
 
 AT_THE_CONSOLE = (
     DOWN,
@@ -61,8 +61,9 @@ class Hands:
                 site.cluster.sick.discard(node)
             if recipe == AFTER_COMMAND:
                 self._finish_upgrade(node)
-                for fault in (fault for fault, words in NAMED_BY_BMC.items() if words in step["text"]):
-                    site.quick.do(site.rack.clear_faults(node, fault))
+                for fault, words in NAMED_BY_BMC.items():
+                    if words in step["text"] or node in site.shape.without_bmc:
+                        site.quick.do(site.rack.clear_faults(node, fault))
             if recipe == MISSING_STORAGE or f"A file system of {node} is not mounted" in step["text"]:
                 self._story.unlock_disk(node)
             is_at_console = recipe in AT_THE_CONSOLE or (recipe == IN_INSTALLER and not has_command)
