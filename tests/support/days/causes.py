@@ -24,7 +24,7 @@ _OF_HARMS = {
 class Causes:
     """Remembers when each bad thing was last true.
 
-    `last_setback`: by node, when it last was reset, lost its power, or got a grave fault.
+    `last_setback`: by node, when it last was reset, lost its power, got a grave fault, or had its repair cancelled.
     """
 
     def __init__(self, site):

@@ -221,6 +221,8 @@ class Story:
         self._forget_unfinished()
         record = self._site.operations()[0]
         for row in record.nodes:
+            if record.number in self._judge.acts.proposed:  # that repair has not shown whether it helps
+                self._judge.causes.note_setback(row.node)
             command = step_of(row, "wait-command")
             if command and command.result is None:  # it is never interrupted, so a person is asked about it
                 self._judge.hit.add(row.node)
