@@ -83,9 +83,8 @@ class Attempts:
             return
         succeeded = row.state is OperationState.DONE
         message = "" if succeeded else row.message
-        attempt = Attempt(
-            order_words(record.order), time.time(), succeeded, cause, message, record.number, _could_run(record, row)
-        )
+        could_run = _could_run(record, row, state)
+        attempt = Attempt(order_words(record.order), time.time(), succeeded, cause, message, record.number, could_run)
         others = (each for each in state.attempts if each.over or (each.words, each.cause) != (attempt.words, cause))
         self._set(row.node, (*others, attempt)[-MOST:])
         if cause is not None:
@@ -116,9 +115,11 @@ class Attempts:
         return self.was_read_since(state, unless_future(attempt.end, time.time()))
 
 
-def _could_run(record: OperationRecord, row: NodeRecord) -> bool:
-    """`recover` boots from the network only to select a generation. If that fails, it has not tried one."""
-    has_failed_netboot = any(each.phase is Phase.BOOT and each.state is PhaseState.FAILED for each in row.phases)
+def _could_run(record: OperationRecord, row: NodeRecord, state: NodeState) -> bool:
+    """`recover` boots from the network only to select a generation. If that boot fails, it has not tried one. What
+    fails in the installer is a fault of the node's own disks or boot menu."""
+    has_failed_phase = any(each.phase is Phase.BOOT and each.state is PhaseState.FAILED for each in row.phases)
+    has_failed_netboot = has_failed_phase and not state.runs_installer
     return not (isinstance(record.order, RecoverOrder) and has_failed_netboot)
 
 
