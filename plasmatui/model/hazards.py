@@ -113,8 +113,8 @@ def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Ite
     if state.holds_system and (is_off or state.expected is Expected.RESCUE):
         acts = {Expected.OFF: f"switched {node} off", Expected.DRAINED: f"drained {node}, and it is off"}
         yield Hazard(HazardKind.TAKEN_OUT, f"A person has {acts.get(state.expected, f'booted {node} for a rescue')}.")
-    elif state.power.value is Power.OFF and any(each.kind == "drain" for each in own_failures):
-        yield Hazard(HazardKind.TAKEN_OUT, f"A person has tried to drain {node}, and a boot starts its services.")
+    elif not accepts_login(state) and any(_leaves_drain_wanted(state, each) for each in own_failures):
+        yield Hazard(HazardKind.TAKEN_OUT, f"A person wants {node} drained, and a boot starts its services.")
     if state.units_down.stopped and not is_cordoned(state):  # a drain stops them itself
         text = f"Somebody may have stopped {', '.join(state.units_down.stopped)} on {node}, and a boot ends that."
         yield Hazard(HazardKind.STOPPED_SERVICE, text)
@@ -126,6 +126,13 @@ def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Ite
     if state.finding(GENERATION_DRIFT) and not is_left_by_us:
         text = f"{node} runs another system than it boots next, so somebody may be testing one."
         yield Hazard(HazardKind.TESTED_SYSTEM, text)
+
+
+def _leaves_drain_wanted(state: NodeState, failure: FailedOperation) -> bool:
+    """A failed operation gives a node that is down a repair, although a person has taken it out of service."""
+    if state.expected is Expected.DRAINED:
+        return failure.kind != "undrain"
+    return failure.kind == "drain"
 
 
 def _of_storage(state: NodeState) -> Iterator[Hazard]:
