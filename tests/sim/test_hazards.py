@@ -337,6 +337,21 @@ def test_persons_command_waits_for_a_busy_node_and_then_succeeds(line, work):
         assert (scene.site.system(scene.node).current == before) is line.startswith("reboot")
 
 
+@pytest.mark.parametrize(
+    "line",
+    ["rollback NODE --reboot", pytest.param("reboot NODE", marks=many), pytest.param("boot NODE", marks=many)],
+)
+def test_new_engine_goes_on_waiting_for_a_busy_node(line):
+    with scene_of(PLAIN) as scene:
+        scene.fault("package-manager=300")
+        number = scene.start(line)
+        scene.story.wait(150)
+        scene.site.terminal.kill_engine()
+        scene.site.quick.engine()
+        assert scene.until_it_ends_or_asks(number).state.value == "done", scene.told
+        assert (scene.boots, scene.machine.interrupted) == (1, [])
+
+
 @many
 def test_good_update_is_not_rolled_back_for_an_inhibitor_that_comes_just_before_its_reboot():
     with scene_of(PLAIN) as scene:

@@ -43,7 +43,7 @@ async def blockers_of(node: str, site: Site) -> tuple[Blocker, ...] | None:
     from plasmatui.remote.busy import read_blockers
 
     state = site.state(node)
-    if state.facts.system is None or not state.holds_system or not accepts_login(state):
+    if not state.holds_system or not accepts_login(state):
         return None
     try:
         async with asyncio.timeout(READ_TIMEOUT):
