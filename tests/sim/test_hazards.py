@@ -516,7 +516,6 @@ def test_no_service_is_started_and_nothing_rebooted_again_after_a_boot_with_a_lo
         assert (step["kind"], "after its reboot" in step["text"], step["then"]) == ("by-hand", True, None), step
 
 
-@many
 def test_locked_disk_is_read_also_by_an_engine_that_has_never_monitored_the_node():
     with scene_of(Shape(has_voters=True, workers=1, is_monitored=False)) as scene:
         scene.story.has_a_disk_unlocked_by_hand(scene.node)
