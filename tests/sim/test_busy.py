@@ -59,3 +59,20 @@ def test_an_inhibitor_refuses_a_reboot_unless_it_is_overridden(site):
         site.do(host(site).run(start, limit=15))
     wait(site, 120)
     assert (machine.counters.resets, machine.interrupted, blockers(site)) == (1, ["fwupd"], [])
+
+
+def test_reboot_that_arrives_as_the_power_fails_starts_no_machine(site, monkeypatch):
+    machine = site.rack.rack.machines["node01"]
+    assert blockers(site) == []
+    spawn = machine.host.spawn
+
+    def lose_power_first(work, name):
+        machine.faults.set("machine-down")
+        machine.faults_changed()
+        return spawn(work, name)
+
+    monkeypatch.setattr(machine.host, "spawn", lose_power_first)
+    with contextlib.suppress(CommandError):
+        site.do(host(site).run(("systemctl", "reboot"), limit=15))
+    wait(site, 30)
+    assert (machine.powered, machine.counters.boots) == (False, 0)

@@ -69,6 +69,7 @@ class Host:
         self.boot_id = str(uuid.uuid4())  # different for each boot, even in racks with the same seed
         self.began = clock.now()
         self.up = False
+        self._has_ended = False
         self.stopping = False
         self.used = False
         self.keyed: set[str] = set()
@@ -189,6 +190,8 @@ class Host:
         task = asyncio.create_task(work, name=f"sim-{self.identity.name}-{name}")
         self.tasks.add(task)
         task.add_done_callback(self.tasks.discard)
+        if self._has_ended:  # a command was on its way
+            task.cancel()
         return task
 
     def mark(self, variable: str, task: asyncio.Task[Any]) -> None:
@@ -199,6 +202,7 @@ class Host:
     def down(self) -> None:
         """End the system with all its tasks."""
         self.up = False
+        self._has_ended = True
         for task in tuple(self.tasks):
             task.cancel()
         self.units.stop_all()
