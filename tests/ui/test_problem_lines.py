@@ -21,6 +21,7 @@ from plasmatui.report.problems import problems
 from plasmatui.report.standing import standing
 from plasmatui.ui.lines import wrapped
 from plasmatui.ui.nodes.problem_rows import problem_rows
+from plasmatui.ui.nodes.remedies import step_for
 from plasmatui.ui.nodes.status_lines import status_lines
 from plasmatui.ui.nodes.summary import problem_lines as problem_lines_of_box
 from tests.support.states import LOST_MAINS
@@ -123,6 +124,7 @@ async def test_overheated_node_does_not_hide_the_step_of_the_others_that_are_off
     async with cockpit(world, (160, 48), grid=True) as ui:
         await ui.settle(lambda: "node[07-" in ui.main.view.problems.text)
         assert problem_rows(ui.context, ui.context.problems, 100)[0].plain.endswith(expected)
+        assert step_for(ui.context, ("node07", *others)).nodes == others
 
 
 async def test_details_wrap_only_into_lines_that_are_free(cockpit):

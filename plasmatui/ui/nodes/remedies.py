@@ -24,17 +24,21 @@ RELEASE = "ops release"
 
 
 def step_for(context: Context, nodes: Sequence[str]) -> NextStep | None:
-    """Return what `F` does for a selection: the step of the node under the cursor, else of the first that has one. A
-    command takes all nodes that need the same. A node that is only waited for does not hold up the others."""
+    """Return what `F` does for a selection: the step of the node under the cursor, else the one that helps most. A
+    command takes all nodes that need the same."""
     if context.store.past is not None:
         return None
     cursor_first = sorted(nodes, key=lambda name: name != context.current)
-    steps = merged(map(context.situation.next_step, cursor_first))
-    return _narrowed(context, _first_to_do(steps), nodes)
+    steps = list(map(context.situation.next_step, cursor_first))
+    has_own_step = context.current in nodes and steps[0] is not None
+    return _narrowed(context, _most_helpful(merged(steps), prefers_first=has_own_step), nodes)
 
 
-def _first_to_do(steps: Sequence[NextStep]) -> NextStep | None:
-    return min(steps, key=lambda step: isinstance(step, Wait), default=None)
+def _most_helpful(steps: Sequence[NextStep], *, prefers_first: bool = False) -> NextStep | None:
+    """A node that is only waited for does not hold up the others."""
+    if prefers_first and steps and not isinstance(steps[0], Wait):
+        return steps[0]
+    return max(steps, key=_benefit, default=None)
 
 
 def _narrowed(context: Context, step: NextStep | None, selection: Collection[str]) -> NextStep | None:
@@ -61,9 +65,8 @@ def step_of_problem(context: Context, problem: Problem) -> NextStep | None:
     if problem.source is not Source.NODE:
         return None
     if problem.key == QUORUM_LOST:
-        return _first_to_do(situation.steps(problem.nodes))
-    steps = merged(situation.next_step(name, problem.finding.id) for name in problem.nodes)
-    return max(steps, key=_benefit, default=None)
+        return _most_helpful(situation.steps(problem.nodes), prefers_first=True)
+    return _most_helpful(merged(situation.next_step(name, problem.finding.id) for name in problem.nodes))
 
 
 def _benefit(step: NextStep) -> tuple[bool, int]:
