@@ -1,10 +1,11 @@
-"""The evidence for a retry: our own operation has stopped halfway, and its cause was seen to be gone.
+"""The evidence for a retry or an undrain: our own operation has stopped halfway, and its cause was seen to be gone.
 
-Both are lists of what counts. The retry of any other operation, or after any other error, is left to a person.
+Both are lists of what counts. After any other operation, or any other error, the command is left to a person.
 """
 
 from typing import Final
 
+from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.failed import OF_LOGIN, POWER_CUT, FailedOperation
 from plasmatui.model.health import fails_again
 from plasmatui.model.node import NodeState
@@ -28,7 +29,8 @@ def has_stopped_halfway(state: NodeState, failure: FailedOperation) -> bool:
     if failure.kind in _REACH_A_STATE:
         return not failure.has_turned_back(state.name)
     if failure.kind == "reboot":
-        return not failure.runs_command and state.name not in failure.achieved
+        has_rebooted = state.name in failure.achieved or has_booted_since(state, failure)
+        return not failure.runs_command and not has_rebooted
     return failure.kind in _BRING_UP and not state.holds_system
 
 
@@ -44,6 +46,20 @@ def is_cause_gone(state: NodeState, failure: FailedOperation) -> bool:
     if row.error in _OF_BMC:
         return state.bmc.status is BmcStatus.UP and not state.bmc.finding
     return row.error in _OF_GUARDS  # the guards are asked before any command is proposed
+
+
+def allows_undrain(state: NodeState, failure: FailedOperation) -> bool:
+    """Whether a node may get work again after this failure. `undrain` runs no health gate. It only checks the node's
+    services, before it ends any cordon."""
+    row = failure.row_of(state.name)
+    if row is None or state.name in failure.not_back:
+        return False
+    has_come_back = state.name not in failure.achieved and has_booted_since(state, failure)
+    return row.error in OF_SERVICES or has_come_back or is_cause_gone(state, failure)
+
+
+def has_booted_since(state: NodeState, failure: FailedOperation) -> bool:
+    return state.stage is not None and state.stage.outcome == "healthy" and state.stage.begin > failure.end
 
 
 def unread_changes(state: NodeState, failure: FailedOperation) -> list[float]:

@@ -47,7 +47,7 @@ from plasmatui.model.repairs import (
     UNDRAIN,
 )
 from plasmatui.model.repairs import RESCUE as RESCUE  # released under this module
-from plasmatui.model.retry_evidence import unread_changes
+from plasmatui.model.retry_evidence import allows_undrain, unread_changes
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, Power, Severity
 from plasmatui.report.merged_steps import merged as merged  # released under this module
@@ -179,7 +179,13 @@ class Situation:
             return self._for_outages[state.signs.outage]
         if cause is Cause.OTHER_VOTERS and self._for_voters is not None:
             return self._for_voters
-        return treatment_of(state, cause, self._last_failures.get(state.name), is_rented=self._is_rented(state.name))
+        behind = self._against_undrain(state) if cause is Cause.CORDON else self._last_failures.get(state.name)
+        return treatment_of(state, cause, behind, is_rented=self._is_rented(state.name))
+
+    def _against_undrain(self, state: NodeState) -> FailedOperation | None:
+        """A later failure does not hide the one that has left the node out of service."""
+        own = (each for each in reversed(self.failed) if each.row_of(state.name) is not None)
+        return next((each for each in own if not allows_undrain(state, each)), None)
 
     def _cause_of(self, state: NodeState) -> Cause | None:
         return diagnose(evidence_of(state, self.groups, self.now, is_rented=self._is_rented(state.name)))

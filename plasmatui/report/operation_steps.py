@@ -16,7 +16,7 @@ from plasmatui.model.operation import OperationRecord, Order, ProvisionOrder
 from plasmatui.model.order import command_line
 from plasmatui.model.repairs import AFTER_COMMAND, AFTER_FAILURE, FAILED_INSTALLATION, FAILED_OPERATION, FAILED_UPDATE
 from plasmatui.model.retries import can_start_anew
-from plasmatui.model.retry_evidence import has_stopped_halfway, is_cause_gone, unread_changes
+from plasmatui.model.retry_evidence import has_booted_since, has_stopped_halfway, is_cause_gone, unread_changes
 from plasmatui.report.operation import asks
 
 LAST_LINES = 3
@@ -115,7 +115,9 @@ def _before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe
         return _after_achieved(node, failure)
     if failure.runs_command:
         return _after_command(node, failure)
-    return _before_retry(state, failure, recipe, f"{_remove_cause(failure)} Retry it only if you still need it.")
+    has_rebooted = failure.kind == "reboot" and has_booted_since(state, failure)
+    advice = f"{node} has booted since." if has_rebooted else _remove_cause(failure)
+    return _before_retry(state, failure, recipe, f"{advice} Retry it only if you still need it.")
 
 
 def after_way_back(node: str, failure: FailedOperation) -> ByHand:

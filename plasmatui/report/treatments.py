@@ -19,6 +19,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Order
 from plasmatui.model.parts import Part
 from plasmatui.model.repairs import DOWN, FAILED_OPERATION, MISSING_STORAGE, REMEDIES, TREATMENTS, Treatment
+from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.words import BmcStatus
 from plasmatui.report.operation_steps import error_on, recipe_after, retry_of, run
 from plasmatui.report.switch_ports import last_known_ports
@@ -30,12 +31,14 @@ _MAY_BE_CABLE: Final = (Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, 
 
 
 def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
-    """Return the step for a cause, from its row in `TREATMENTS`. `failure`: the node's last failed operation."""
+    """Return the step for a cause, from its row in `TREATMENTS`. `failure`: the failed operation behind it."""
     treatment = TREATMENTS[cause]
     why_off = state.why_off
     if why_off is not None and (cause is Cause.POWER or (why_off.reasons and cause.precedes(Cause.POWER))):
         treatment = dataclasses.replace(treatment, fact=f"{treatment.fact} {why_off.sentence()}")
     by_hand = _work_by_hand(state, treatment)
+    if cause is Cause.CORDON and failure is not None and not allows_undrain(state, failure):
+        return _before_undrain(failure, by_hand)
     if treatment.findings:
         of_parts = by_finding(state, [each for each in judge(state).faults if each.finding.id in treatment.findings])
         return replace(of_parts, then=by_hand.then)
@@ -71,19 +74,22 @@ def _explained_by_failure(cause: Cause, failure: FailedOperation, by_hand: ByHan
         if is_rented:  # `recover` leaves an installer through the BMC
             return ByHand(f"{what} To start that, reset it at its hoster.", recipe_after(failure), (node,))
         return replace(by_hand, what=what, recipe=recipe_after(failure))
-    if cause is Cause.CORDON and error_on(node, failure) == STORAGE_MISSING:
-        # Monitoring may not have read the node yet, and its services would write to the root disk.
-        what = f"{node} has lost a file system, array or pool in operation {failure.number}. Bring that back."
-        return replace(by_hand, what=what, recipe=MISSING_STORAGE)
-    if cause is Cause.CORDON and node in failure.not_back:
-        what = (
-            f"Operation {failure.number} has left {node} out of service, since its old system did not work either. "
-            f"Remove the cause that `plasmatui ops show {failure.number}` names."
-        )
-        return replace(by_hand, what=what)
     if cause is Cause.OUT_OF_REACH and not failure.wipes:
         return replace(by_hand, then=retry_of(failure))
     return None
+
+
+def _before_undrain(failure: FailedOperation, by_hand: ByHand) -> ByHand:
+    """Return the work for a node that is out of service, after a failure whose cause may still be there."""
+    node, number = by_hand.nodes[0], failure.number
+    if error_on(node, failure) == STORAGE_MISSING:
+        what = f"{node} has lost a file system, array or pool in operation {number}. Bring that back."
+        return replace(by_hand, what=what, recipe=MISSING_STORAGE)
+    if node in failure.not_back:
+        fact = f"Operation {number} has left {node} out of service, since its old system did not work either."
+    else:
+        fact = f"Operation {number} ({failure.words}) has failed, and {node} is out of service."
+    return replace(by_hand, what=f"{fact} Remove the cause that `plasmatui ops show {number}` names.")
 
 
 def _first_untried(state: NodeState, cause: Cause, treatment: Treatment) -> NextStep:

@@ -9,7 +9,7 @@ from typing import Final
 
 from plasmatui import units
 from plasmatui.model.command import CommandError
-from plasmatui.model.failed import RUN_FAILED, RUN_UNFINISHED
+from plasmatui.model.failed import OF_LOGIN, RUN_FAILED, RUN_UNFINISHED
 from plasmatui.model.operation import RebootOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.runner.endings import DONE, EVIDENCE, STOP, NodeFailedError
@@ -76,7 +76,7 @@ async def run_command(work: NodeWork, order: RebootOrder) -> None:
         try:
             await until_answered(lambda: command.start(system(work), order.run))
         except CommandError as error:
-            if error.id not in ("ssh-lost", "ssh-timeout", "ssh-refused"):
+            if error.id not in OF_LOGIN:
                 raise
             work.log(f"{error.message}. The command may have started.")
 

@@ -367,12 +367,6 @@ def test_step_says_both_why_a_machine_is_off_and_that_switching_it_on_has_failed
     assert ("overheated" in what, "`power on` has not helped" in what) == (True, True)
 
 
-def test_node_whose_old_system_failed_too_is_not_simply_undrained():
-    cordoned = node("n1", flags=("cordoned",), facts=NodeFacts(system=SystemFacts(NOW, SystemKind.NIXOS)))
-    assert gist(site(cordoned, failed=[failure("update", not_back=("n1",))]).next_step("n1")) == "by hand, undrain n1"
-    assert gist(site(cordoned, failed=[failure("update")]).next_step("n1")) == "undrain n1"
-
-
 @pytest.mark.parametrize("kind", ["update", "rollback"])
 def test_change_that_has_failed_on_both_systems_is_not_retried_once_the_node_serves_again(kind):
     step = site(node("n1"), failed=[failure(kind, not_back=("n1",))]).next_step("n1")
@@ -400,6 +394,8 @@ def test_retry_waits_until_a_boot_has_ended_and_was_read(known, kind):
 
 READ_BEFORE = NodeFacts(system=SystemFacts(150.0, SystemKind.NIXOS))
 BLANK = {"holds_system": False}
+BOOTED_SINCE = {"facts": JUST_READ, "stage": replace(JUST_BOOTED, begin=NOW - 400, since=NOW - 300)}
+SAME_BOOT = {"facts": JUST_READ, "stage": replace(JUST_BOOTED, begin=100.0, since=210.0)}
 
 
 @pytest.mark.parametrize(
@@ -415,6 +411,8 @@ BLANK = {"holds_system": False}
         (failure("reboot", "refused"), {}, True),
         (failure("reboot", "refused", runs_command=True), {}, False),
         (failure("reboot", "refused", achieved=("n1",), not_begun=("n2",)), {}, False),
+        (failure("reboot", "ssh-lost"), {"facts": JUST_READ}, True),
+        (failure("reboot", "ssh-lost"), BOOTED_SINCE, False),
         (failure("reboot", "uncertain"), {"facts": JUST_READ}, False),
         (failure("drain", "timeout"), {"facts": JUST_READ}, False),
         (failure("update", "of-a-later-version"), {"facts": JUST_READ}, False),
@@ -432,6 +430,28 @@ BLANK = {"holds_system": False}
 def test_retry_is_a_command_only_if_it_finishes_work_whose_cause_was_seen_to_be_gone(failed, known, is_proposed):
     step = site(node("n1", **known), failed=[failed]).next_step("n1")
     assert gist(step) == ("ops retry 7" if is_proposed else "by hand, ops retry 7")
+
+
+@pytest.mark.parametrize(
+    ("failed", "known", "is_proposed"),
+    [
+        ([], {}, True),
+        ([failure("reboot", "service-unhealthy", achieved=("n1",))], {}, True),
+        ([failure("update", "service-unhealthy", not_back=("n1",))], {}, False),
+        ([failure("reboot", "ssh-lost")], {"facts": JUST_READ}, True),
+        ([failure("reboot", "ssh-lost")], {"facts": READ_BEFORE}, False),
+        ([failure("reboot", "emergency-shell")], BOOTED_SINCE, True),
+        ([failure("reboot", "emergency-shell")], {"facts": JUST_READ}, False),
+        ([failure("reboot", "activation-failed", achieved=("n1",))], BOOTED_SINCE, False),
+        ([failure("reboot", "generation-drift")], SAME_BOOT, False),
+        ([failure("reboot", "of-a-later-version")], {"facts": JUST_READ}, False),
+        ([failure("reboot", "activation-failed"), replace(failure("update"), number=8)], {}, False),
+    ],
+)
+def test_undrain_is_a_command_only_if_the_cause_is_gone_or_undrain_checks_it(failed, known, is_proposed):
+    step = site(node("n1", flags=("cordoned",), **known), failed=failed).next_step("n1")
+    assert gist(step) == ("undrain n1" if is_proposed else "by hand, undrain n1")
+    assert ("ops show 7" in step_text(step)) is not is_proposed
 
 
 def test_retry_for_afterwards_names_what_speaks_against_it():
