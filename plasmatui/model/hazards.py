@@ -101,7 +101,8 @@ def hazards_of(
         text = f"Other nodes fell silent together with {state.name}, so it may be running."
         found.append(Hazard(HazardKind.SHARED_OUTAGE, text))
     if work := " ".join(each.sentence() for each in blockers):
-        found.append(Hazard(HazardKind.BUSY, f"{state.name} is busy. {work}"))
+        fact = "was busy, and has not answered since" if is_silent else "is busy"
+        found.append(Hazard(HazardKind.BUSY, f"{state.name} {fact}. {work}"))
     return tuple(each for each in found if any(effect in effects for effect in _RULES[each.kind].effects))
 
 

@@ -71,12 +71,15 @@ async def read_blockers(host: Host, limit: float) -> tuple[Blocker, ...]:
     """Return what a restart of the node would break now. Only root sees the locks of other users, so sudo is used.
 
     Raises:
-        CommandError: the node cannot be asked, or a program that would know gives no answer.
+        CommandError: the node cannot be asked, or nothing is found, and a program that would know gives no answer.
     """
     of_owners = (("sh", "-c", _NAME_OF_OWNER, "sh", path) for path in PID_FILES)
     programs = (_LIST_INHIBITORS, _HAS_STORED_INHIBITOR, _LIST_LOCKS, _SHOW_UNITS, _HAS_SYSTEMD, *of_owners)
     listed, stored, locks, units, systemd, *owners = await run_batch(host, programs, limit=limit)
     inhibitors = _inhibitors(listed.out)
+    found = (*_running_upgrades(units.out), *_lock_holders(locks.out), *_pid_file_owners(owners), *(inhibitors or ()))
+    if found:  # systemd is away during its own upgrade, while dpkg holds its lock
+        return tuple(dict.fromkeys(found))[:MOST_BLOCKERS]
     # Without logind or D-Bus, busctl fails. logind's own files tell that from a logind that is only away.
     if inhibitors is None and (listed.status == 0 or stored.status == 0):
         raise NoAnswerError(host.node, _LIST_INHIBITORS, listed)
@@ -84,8 +87,7 @@ async def read_blockers(host: Host, limit: float) -> tuple[Blocker, ...]:
         raise NoAnswerError(host.node, _LIST_LOCKS, locks)
     if units.status != 0 and systemd.status == 0:
         raise NoAnswerError(host.node, _SHOW_UNITS, units)
-    found = (*_running_upgrades(units.out), *_lock_holders(locks.out), *_pid_file_owners(owners), *(inhibitors or ()))
-    return tuple(dict.fromkeys(found))[:MOST_BLOCKERS]
+    return ()
 
 
 def _inhibitors(output: bytes) -> list[Blocker] | None:

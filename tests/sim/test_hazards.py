@@ -12,6 +12,7 @@ from plasmatui.engine.operations.plan_checks import situation_of
 from plasmatui.model.hazards import HazardKind
 from plasmatui.model.next_step import ByHand, Wait
 from plasmatui.operations.runner.hazard_check import BUSY_TIMEOUT
+from plasmatui.sim.host.units import UnitState
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
 from tests.support.days.truth import OBSTACLE, UPGRADE, is_half_upgraded
@@ -28,6 +29,7 @@ LOST, UNMOUNTED, COMMAND = HazardKind.LOST_STORAGE, HazardKind.UNMOUNTED_STORAGE
 STOPPED, OUTAGE, BUSY = HazardKind.STOPPED_SERVICE, HazardKind.SHARED_OUTAGE, HazardKind.BUSY
 
 PLAIN, SERVICES = Shape(), Shape(has_voters=True, workers=1)
+UPGRADE_UNIT = "apt-daily-upgrade"
 many = pytest.mark.many
 
 
@@ -352,6 +354,58 @@ def test_new_engine_goes_on_waiting_for_a_busy_node(line):
         assert (scene.boots, scene.machine.interrupted) == (1, [])
 
 
+def restart_systemd(scene, seconds):
+    """An upgrade of systemd does that."""
+    host = scene.machine.host
+    host.systemd_restarts = True
+    scene.story.wait(seconds)
+    host.systemd_restarts = False
+
+
+def lose_network(scene, seconds):
+    scene.fault("network-down")
+    scene.story.wait(seconds)
+    scene.clear("network-down")
+
+
+@pytest.mark.parametrize("gap", [lose_network, pytest.param(restart_systemd, marks=many)])
+def test_node_that_was_busy_is_waited_for_while_it_cannot_be_asked(gap):
+    with scene_of(PLAIN) as scene:
+        scene.units.define(UPGRADE_UNIT)
+        scene.units.set_state(UPGRADE_UNIT, UnitState.ACTIVATING)
+        number = scene.start("boot NODE --disk")
+        scene.story.wait(30)
+        gap(scene, 150)
+        assert (scene.boots, "has not answered since" in scene.row(number).message) == (0, True), scene.told
+        scene.units.set_state(UPGRADE_UNIT, UnitState.INACTIVE)
+        assert scene.until_it_ends_or_asks(number).state.value == "done", scene.told
+        assert (scene.boots, scene.machine.interrupted) == (1, [])
+
+
+@many
+def test_node_that_was_busy_is_not_waited_for_once_it_is_seen_to_be_down():
+    with scene_of(PLAIN) as scene:
+        scene.fault("package-manager")
+        scene.start("boot NODE --disk")
+        scene.story.wait(30)
+        scene.fault("soft-lockup")
+        scene.site.until(lambda: scene.boots, 400)
+        assert scene.boots == 1, scene.told
+
+
+@many
+@pytest.mark.parametrize(("seconds", "is_busy"), [(5, True), (1000, False)])
+def test_systemd_is_asked_again_but_one_that_stays_away_prevents_no_restart(seconds, is_busy):
+    with scene_of(PLAIN) as scene:
+        scene.units.define(UPGRADE_UNIT)
+        scene.units.set_state(UPGRADE_UNIT, UnitState.ACTIVATING if is_busy else UnitState.INACTIVE)
+        host, back = scene.machine.host, scene.site.now + seconds
+        scene.site.every(1.0, lambda: setattr(host, "systemd_restarts", scene.site.now < back))
+        scene.start("boot NODE --disk")
+        scene.story.wait(60)
+        assert scene.boots == (not is_busy), scene.told
+
+
 @many
 def test_good_update_is_not_rolled_back_for_an_inhibitor_that_comes_just_before_its_reboot():
     with scene_of(PLAIN) as scene:
@@ -552,6 +606,18 @@ def test_service_that_was_only_slow_is_returned_by_a_command():
         assert (ran.code, "yet to read" in ran.out + ran.err) == (1, False), ran
         scene.story.wait(300)
         assert [step["command"] for step in scene.day.owner.steps()] == [f"plasmatui undrain {scene.node}"]
+
+
+@many
+def test_node_whose_unit_has_failed_the_gate_is_not_returned_by_a_command():
+    with scene_of(PLAIN) as scene:
+        number = scene.start("reboot NODE --settle 20")
+        scene.site.until(lambda: scene.boots, 300, pause=1)
+        scene.fault("unit-failed")
+        assert scene.until_it_ends_or_asks(number).error == "activation-failed", scene.told
+        scene.follow_proposals(lambda: False, 200)
+        assert not scene.day.judge.acts.proposed, scene.told
+        assert f"plasmatui undrain {scene.node}" in [step["then"] for step in scene.day.owner.steps()]
 
 
 # The evidence for a retry

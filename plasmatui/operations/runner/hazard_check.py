@@ -22,6 +22,7 @@ from plasmatui.operations.runner.down import is_seen_down
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.turn_check import CONTINUE
+from plasmatui.remote.answers import until_answered
 
 BUSY_TIMEOUT: Final = 1800.0
 """Seconds for which a busy node is waited for. unattended-upgrades gives itself as long to finish at a shutdown
@@ -47,7 +48,7 @@ async def blockers_of(node: str, site: Site) -> tuple[Blocker, ...] | None:
         return None
     try:
         async with asyncio.timeout(READ_TIMEOUT):
-            return await read_blockers(site.hosts().system(node), READ_TIMEOUT)
+            return await until_answered(lambda: read_blockers(site.hosts().system(node), READ_TIMEOUT))
     except (CommandError, TimeoutError):
         return None
 
@@ -104,6 +105,7 @@ class HazardCheck:
         self._work = work
         self._context = context
         self._accepted: set[HazardKind] = {HazardKind.BUSY} if HazardKind.BUSY in context.overridden else set()
+        self._blockers: tuple[Blocker, ...] = ()
 
     @property
     def ignores_busy_node(self) -> bool:
@@ -155,20 +157,31 @@ class HazardCheck:
         stops = Effect.STOPS_MACHINE in effects and not context.urgent
         if not (is_own_decision or stops):
             return ()
-        blockers = await blockers_of(node, site) if stops else ()
-        is_cut_off = is_own_decision and blockers is None and await self._is_cut_off()
+        is_silent = stops and not await self._read_blockers()
+        is_cut_off = is_own_decision and is_silent and await self._is_cut_off()
         found = hazards_of(
             effects,
             site.state(node),
             site.failed(),
-            blockers=blockers or (),
-            is_silent=blockers is None,
+            blockers=self._blockers if stops else (),
+            is_silent=is_silent,
             have_others_fallen_silent=is_cut_off,
         )
         open_ = (each for each in found if each.kind not in self._accepted)
         if not is_own_decision:
             return tuple(each for each in open_ if each.kind is HazardKind.BUSY)
         return tuple(each for each in open_ if not each.is_lasting or (is_untouched and not self._is_in_plan(each)))
+
+    async def _read_blockers(self) -> bool:
+        """Return whether the node has answered. Its last answer stands until it is seen to be down, since an upgrade
+        may restart sshd or the network."""
+        node, site = self._work.node, self._work.site
+        answer = await blockers_of(node, site)
+        if answer is not None:
+            self._blockers = answer
+        elif self._blockers and await is_seen_down(node, site):
+            self._blockers = ()
+        return answer is not None
 
     def _is_in_plan(self, hazard: Hazard) -> bool:
         """Only the plans of operations that choose their steps record this."""

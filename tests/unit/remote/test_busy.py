@@ -41,6 +41,12 @@ async def test_no_answer_is_not_a_no(read, answers):
         await read(**answers)
 
 
+async def test_a_lock_counts_also_while_systemd_gives_no_answer(read):
+    lock = Completed(0, b"WRITE 7 dpkg /var/lib/dpkg/lock")
+    found = await read(lslocks=lock, busctl=Completed(0), systemctl=Completed(1), test=Completed(0))
+    assert [each.who for each in found] == ["dpkg"]
+
+
 async def test_only_the_writer_of_a_package_lock_counts(read):
     lines = [
         b"READ 5 rpm /var/lib/rpm/.rpm.lock",
