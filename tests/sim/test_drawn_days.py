@@ -57,6 +57,19 @@ def test_node_that_waits_for_its_maintenance_window_is_monitored():
 
 
 @pytest.mark.many
+def test_service_is_not_resolved_by_an_operation_that_only_waits_for_it():
+    with new_day(1, Shape(has_voters=True, workers=1)) as day:
+        day.story.mishap(lambda node: day.story.fault(node, "dependency-down"), "node04")
+        day.story.wait(200)
+        day.story.order("undrain node04")
+        day.story.wait(120)
+        assert alerts_of(day, "node04") == ["PROBLEM service-unhealthy"]
+        day.site.quick.do(day.site.rack.clear_faults("node04", "dependency-down"))
+        day.story.wait(120)
+        assert alerts_of(day, "node04")[1:] == ["RESOLVED service-unhealthy"]
+
+
+@pytest.mark.many
 def test_only_a_persons_boot_is_a_rescue():
     with new_day(1, Shape()) as day:
         day.story.order("boot node01", "boot node01 --disk", "node01")

@@ -251,7 +251,9 @@ class NewsDesk:
         services = [each for each in (known.services if known else ()) if subject.part in ("", each.service)]
         if not services:
             return Ending.PART_REMOVED
-        return None if any(each.askable and each.status is Health.UNKNOWN for each in services) else Ending.RESOLVED
+        # An operation that starts or stops services hides their findings, so only their answers count.
+        do_work = all(each.status in (Health.OK, Health.DEGRADED) for each in services if each.askable)
+        return Ending.RESOLVED if do_work else None
 
     def _is_due(self) -> bool:
         ages = [time.monotonic() - since for since in self._ripe.values()]
