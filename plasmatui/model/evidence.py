@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from plasmatui.model.diagnosis import Boot, Evidence, Installer
 from plasmatui.model.expected import Expected
+from plasmatui.model.facts import SystemKind
 from plasmatui.model.health import (
     DISK_FULL,
     FILE_SYSTEM_FAILED,
@@ -167,7 +168,7 @@ def evidence_of(
         has_only_lost_mains=state.why_off is not None and state.why_off.has_only_lost_mains,
         boot=Boot.STOPPED if read.boot_has_stopped else _boot(state, now),
         boot_may_go_on=state.stage is not None and state.stage.may_go_on,
-        installer=Installer.OF_HOSTER if read.shows_other_host_key else _installer(state, now),
+        installer=Installer.OF_HOSTER if read.shows_other_host_key else _installer(state, read, now),
         console_is_in_use=state.console.pen is not None,
         may_write_firmware=state.may_write_firmware,
         keeps_restarting=state.finding(KEEPS_RESTARTING) is not None,
@@ -206,8 +207,10 @@ def _boot(state: NodeState, now: float) -> Boot:
     return {"stopped": Boot.STOPPED, "running": Boot.OVERDUE}.get(stage.outcome, Boot.DONE)
 
 
-def _installer(state: NodeState, now: float) -> Installer:
+def _installer(state: NodeState, read: Readings, now: float) -> Installer:
     if state.in_rescue:
-        return Installer.SEEN
+        system = state.facts.system
+        has_left_it = read.accepts_login and system is not None and system.kind is not SystemKind.INSTALLER
+        return Installer.NONE if has_left_it else Installer.SEEN
     is_loading = state.stage is not None and state.stage.stage is Stage.INSTALLER_UP
     return Installer.LOADED if is_loading and _boot(state, now) is Boot.OVERDUE else Installer.NONE

@@ -18,6 +18,8 @@ from plasmatui.model.words import INSTALLED, BmcStatus, ConsoleStatus, Health, L
 WITH_SYSTEM = INSTALLED | {Lifecycle.JOINING, Lifecycle.INSTALLED}
 """The lifecycles that only a machine with a system reaches."""
 
+INSTALL_LOOP = "install-loop"
+
 _NETWORK_ATTEMPT = (Stage.DHCP_LOADER, Stage.TFTP_LOADER, Stage.DHCP_IPXE, Stage.IPXE_SCRIPT)
 
 
@@ -273,7 +275,12 @@ class NodeState(msgspec.Struct, frozen=True):
     @property
     def in_rescue(self) -> bool:
         """Whether it runs an installer, although its disks hold a system."""
-        return self.holds_system and self.runs_installer
+        return self.holds_system and (self.runs_installer or self._is_in_install_loop())
+
+    def _is_in_install_loop(self) -> bool:
+        """Such a boot counts as stopped, although its installer comes up."""
+        has_come_up = self.stage is not None and self.stage.stage is Stage.INSTALLER_UP
+        return has_come_up and self.power.value is not Power.OFF and self.finding(INSTALL_LOOP) is not None
 
     @property
     def tries_network(self) -> bool:

@@ -70,6 +70,36 @@ def test_service_is_not_resolved_by_an_operation_that_only_waits_for_it():
 
 
 @pytest.mark.many
+@pytest.mark.parametrize("is_recovered", [False, True])
+def test_node_that_has_left_its_installer_unseen_is_well_and_not_restarted(is_recovered):
+    with new_day(1, Shape()) as day:
+        site, machine = day.site, day.site.machines["node01"]
+        day.story.boots_an_installer("node01")
+        day.story.wait(700)
+        assert site.standing_alerts("node01") == {"in-installer"}
+        with site.patch.context() as patch:
+            patch.setattr(machine.line, "write", lambda _: None)
+            day.story.resets("node01")
+            day.story.wait(60)
+        assert (site.runs("node01"), machine.counters.boots) == (True, 2)
+        if is_recovered:
+            assert "nothing to recover" in site.type("recover node01 -y").err, site.story
+        day.story.wait(700)
+        assert ("in-installer" in site.standing_alerts("node01"), machine.counters.boots) == (False, 2), site.story
+        assert site.json("nodes")["nodes"]["node01"]["boot"]["outcome"] == "healthy"
+
+
+@pytest.mark.many
+def test_node_without_its_disk_is_said_to_be_in_the_installer_however_often_it_has_booted():
+    with new_day(1, Shape()) as day:
+        day.story.mishap(lambda node: day.story.fault(node, "system-disk-gone"), "node01")
+        for _ in range(3):
+            day.story.wait(200)
+            assert steps_of(day) == ["plasmatui help repair bring-back-a-node-that-is-in-the-installer"]
+            day.story.resets("node01")
+
+
+@pytest.mark.many
 def test_only_a_persons_boot_is_a_rescue():
     with new_day(1, Shape()) as day:
         day.story.order("boot node01", "boot node01 --disk", "node01")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import time
 from collections.abc import Callable, Iterable
 
@@ -244,6 +245,8 @@ class BootWatch:
                     self.feed(Signal(kind=SignalKind.POWER_OFF, evidence=told, wall=wall, node=node), wall)
             case FactsSeen(system=system) if system is not None and _has_gone_on_to_disk(before, system):
                 self.stage(node, Stage.FIRST_BOOT, "done", "its system accepts a login")
+            case FactsSeen(system=system) if system is not None and _has_left_installer(before, system):
+                self.new_boot_id(node, math.inf)  # the id is not the installer's, whenever that has booted
             case FactsSeen(system=system) if system is not None and (last := before.facts.system) is not None:
                 if last.boot_id and system.boot_id not in (last.boot_id, ""):
                     self.new_boot_id(node, last.at)
@@ -486,6 +489,13 @@ def _has_gone_on_to_disk(state: NodeState, system: SystemFacts) -> bool:
     if has_new_boot_id or system.kind is SystemKind.INSTALLER or state.stage is None:
         return False
     return state.tries_network and system.at > state.stage.since
+
+
+def _has_left_installer(state: NodeState, system: SystemFacts) -> bool:
+    """Whether a login shows that a node has booted its disk again, unseen. An operation reports its boots itself."""
+    last = state.facts.system
+    has_booted = system.kind is not SystemKind.INSTALLER and (last is None or last.boot_id != system.boot_id)
+    return has_booted and state.in_rescue and not state.expected.is_changing
 
 
 def _has_booted_unseen(state: NodeState) -> bool:

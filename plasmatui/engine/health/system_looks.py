@@ -147,7 +147,13 @@ class SystemLooks:
             self._machines.restarts.close()
 
     def _is_wanted(self, node: str) -> bool:
-        return self._runs(node) and (self._expects_login(node) or self._may_be_installed(node))
+        if not self._runs(node):
+            return False
+        return self._expects_login(node) or self._may_be_installed(node) or self._may_have_left_installer(node)
+
+    def _may_have_left_installer(self, node: str) -> bool:
+        """Without a console, only a login shows that. The host key of its system tells that from the installer."""
+        return self._store.states[node].in_rescue and self._machines.has_logged_in(node)
 
     def _follow(self, node: str) -> bool:
         """At each tick of the rounds: check a node out of turn if it may have changed. Return whether it is wanted."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from plasmatui.model.boot import SignalKind
+from plasmatui.model.node import INSTALL_LOOP
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.console.phases import ELSEWHERE, KEXEC
 from plasmatui.watch.facts import LOGS, Mark
@@ -361,7 +362,7 @@ SYSTEM_RULES = (
     Rule("emergency-shell", Stage.INITRD_START, _emergency, (K.EMERGENCY,)),
     Rule("installer-no-network", Stage.INSTALLER_UP, _no_network, (K.STAGE2, K.SYSTEMD, K.LOGIN)),
     Rule("boot-loop", Stage.KERNEL_START, _boot_loop),
-    Rule("install-loop", Stage.REBOOT, _install_loop),
+    Rule(INSTALL_LOOP, Stage.REBOOT, _install_loop),
     Rule("rebooted-to-network", Stage.REBOOT, _to_network),
     Rule("first-boot-timeout", Stage.FIRST_BOOT, _first_boot),
     Rule("clock-skew", Stage.FIRMWARE, _clock_skew),
