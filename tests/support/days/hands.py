@@ -78,6 +78,13 @@ class Hands:
                     site.type(f"ops release {record.number} {row.node} {row.answers[-1]}")
         return not any(self._needs_no_command(node, recipe) for node in nodes)
 
+    def finds_at_work(self, step):
+        """Whether the screen of a machine without a BMC shows a boot that goes on. plasmatui cannot see its end."""
+        return any(self._is_at_work(node) for node in step["nodes"] if node in self._site.shape.without_bmc)
+
+    def _is_at_work(self, node):
+        return self._site.machines[node].phase is Phase.BOOTING and why_busy(self._site, node)
+
     def _finish_upgrade(self, node):
         files = self._site.system(node).files
         for path in filter(files.find, (OBSTACLE, HALF_DONE)):
@@ -89,8 +96,7 @@ class Hands:
         if recipe in OF_UNITS:
             return Harm.CHECK in harms_of(site, node)
         is_cut_off = site.runs(node) and "network-down" in faults_of(site, node)
-        is_at_work = site.machines[node].phase is Phase.BOOTING and why_busy(site, node)
-        return recipe == DOWN and (is_cut_off or is_at_work)
+        return recipe == DOWN and (is_cut_off or self._is_at_work(node))
 
     def _looks_dead(self, node, recipe):
         site = self._site

@@ -45,7 +45,7 @@ class Owner:
             if step["kind"] == "run" and step["command"] not in self._refused:
                 self.propose(step)
                 return "run"
-            if step["kind"] == "by-hand" and self._followed[_gist(step)] < 2:
+            if step["kind"] == "by-hand" and self._followed[self._occasion(step)] < 2:
                 self._by_hand(step)
                 return "by-hand"
         return "wait" if any(step["kind"] == "wait" for step in steps) else None
@@ -88,7 +88,7 @@ class Owner:
     def _by_hand(self, step):
         site = self._site
         site.note(f"Next: {step['text']}")
-        self._followed[_gist(step)] += 1
+        self._followed[self._occasion(step)] += 1
         is_command_due = self._hands.follow(step)
         site.json(f"health {','.join(step['nodes'])} --systems")  # each recipe ends with this
         if not step["then"] or not is_command_due:
@@ -107,6 +107,10 @@ class Owner:
                 if is_still_shown():
                     site.type(line)
             time.sleep(2)
+
+    def _occasion(self, step):
+        """A person who has found a machine at work looks again when that has ended."""
+        return _gist(step), self._hands.finds_at_work(step)
 
     def _is_any_running(self):
         return any(map(is_working, self._site.operations()))
