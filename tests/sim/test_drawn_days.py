@@ -90,6 +90,18 @@ def test_node_that_has_left_its_installer_unseen_is_well_and_not_restarted(is_re
 
 
 @pytest.mark.many
+def test_login_to_an_installer_that_has_kept_the_host_key_does_not_make_a_node_well():
+    with new_day(1, Shape()) as day:
+        site = day.site
+        day.story.mishap(lambda node: site.outside(site.machines[node].leave, "kexec"), "node01")
+        day.story.wait(800)
+        assert alerts_of(day, "node01") == ["PROBLEM in-installer"], site.story
+        site.type("recover node01 -y")
+        site.until(lambda: site.runs("node01"), 200)
+        assert site.runs("node01"), site.story
+
+
+@pytest.mark.many
 def test_node_without_its_disk_is_said_to_be_in_the_installer_however_often_it_has_booted():
     with new_day(1, Shape()) as day:
         day.story.mishap(lambda node: day.story.fault(node, "system-disk-gone"), "node01")
