@@ -260,7 +260,7 @@ class NodeState(msgspec.Struct, frozen=True):
         if self._installer_answered_last():
             return True
         if self.stage is not None:
-            return self.booted_installer
+            return self.booted_installer or self._is_in_install_loop(self.stage)
         return self.facts.system is not None and self.facts.system.kind is SystemKind.INSTALLER
 
     def _installer_answered_last(self) -> bool:
@@ -275,12 +275,12 @@ class NodeState(msgspec.Struct, frozen=True):
     @property
     def in_rescue(self) -> bool:
         """Whether it runs an installer, although its disks hold a system."""
-        return self.holds_system and (self.runs_installer or self._is_in_install_loop())
+        return self.holds_system and self.runs_installer
 
-    def _is_in_install_loop(self) -> bool:
+    def _is_in_install_loop(self, stage: StageState) -> bool:
         """Such a boot counts as stopped, although its installer comes up."""
-        has_come_up = self.stage is not None and self.stage.stage is Stage.INSTALLER_UP
-        return has_come_up and self.power.value is not Power.OFF and self.finding(INSTALL_LOOP) is not None
+        has_come_up = stage.stage is Stage.INSTALLER_UP and stage.state == "done"
+        return has_come_up and self.finding(INSTALL_LOOP) is not None
 
     @property
     def tries_network(self) -> bool:

@@ -6,6 +6,7 @@ console's clock says. Between different sources, a line must be later by more th
 
 from __future__ import annotations
 
+import math
 import re
 
 from plasmatui.model.boot import Signal, SignalKind
@@ -69,9 +70,15 @@ def starts_boot(facts: BootFacts, signal: Signal) -> bool:
     return False
 
 
-def is_late(facts: BootFacts, signal: Signal) -> bool:
-    """Whether a line belongs to the previous boot, because it is older than everything of this one."""
-    return signal.wall is not None and facts.begin is not None and signal.wall < facts.begin - APART
+def is_late(facts: BootFacts, signal: Signal, present: float = math.inf) -> bool:
+    """Whether a line belongs to the previous boot, because it is older than everything of this one.
+
+    Args:
+        present: Unix seconds. A boot seems to begin later if the clock was set back, or a server's clock is ahead.
+    """
+    if signal.wall is None or facts.begin is None:
+        return False
+    return signal.wall < min(facts.begin, present) - APART
 
 
 def is_old_panic(facts: BootFacts, signal: Signal) -> bool:

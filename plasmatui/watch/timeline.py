@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import cached_property, partial
@@ -109,6 +110,7 @@ class Correlator:
     Attributes:
         normal: alarming lines of good boots. rules: returns the rules that the consoles were read with.
         last_login: returns a node's `Case.last_login`.
+        clock: returns the present in Unix seconds. In a replay, every line is of the past.
     """
 
     def __init__(
@@ -117,6 +119,7 @@ class Correlator:
         self.normal = NormalLines()
         self.rules: Callable[[], Rulebook] = shipped_rules
         self.last_login: Callable[[str], IdentityReading | None] = lambda _: None
+        self.clock: Callable[[], float] = lambda: math.inf
         self._identity = Identity(nodes)
         self._usual = usual
         self._servers = servers or Servers()
@@ -144,7 +147,7 @@ class Correlator:
             return _NOBODY
         if starts_boot(facts, signal):
             facts = self._next_boot(node, track, signal)
-        elif (previous := track.previous) is not None and is_late(facts, signal):
+        elif (previous := track.previous) is not None and is_late(facts, signal, self.clock()):
             facts = previous
         if signal.wall is not None and signal.wall - now > facts.skew:
             facts.skew, facts.skew_line = signal.wall - now, signal

@@ -69,8 +69,19 @@ def test_service_is_not_resolved_by_an_operation_that_only_waits_for_it():
         assert alerts_of(day, "node04")[1:] == ["RESOLVED service-unhealthy"]
 
 
-@pytest.mark.many
-@pytest.mark.parametrize("is_recovered", [False, True])
+def test_console_is_still_read_after_the_clock_was_set_back_during_a_boot():
+    with new_day(1, Shape()) as day:
+        day.story.resets("node01")
+        day.story.wait(60)
+        day.story.fault("node01", "kernel-panic")
+        day.story.resets("node01")
+        day.site.until(lambda: day.site.json("nodes")["nodes"]["node01"]["boot"]["outcome"] == "running", 30, pause=1)
+        day.story.set_clock(-7200)
+        day.story.wait(120)
+        assert "PROBLEM kernel-panic" in alerts_of(day, "node01"), day.site.story
+
+
+@pytest.mark.parametrize("is_recovered", [pytest.param(False, marks=pytest.mark.many), True])
 def test_node_that_has_left_its_installer_unseen_is_well_and_not_restarted(is_recovered):
     with new_day(1, Shape()) as day:
         site, machine = day.site, day.site.machines["node01"]
@@ -89,25 +100,27 @@ def test_node_that_has_left_its_installer_unseen_is_well_and_not_restarted(is_re
         assert site.json("nodes")["nodes"]["node01"]["boot"]["outcome"] == "healthy"
 
 
-@pytest.mark.many
-def test_login_to_an_installer_that_has_kept_the_host_key_does_not_make_a_node_well():
+@pytest.mark.parametrize("was_monitored", [False, pytest.param(True, marks=pytest.mark.many)])
+def test_login_to_an_installer_that_has_kept_the_host_key_does_not_make_a_node_well(was_monitored):
     with new_day(1, Shape()) as day:
         site = day.site
         day.story.mishap(lambda node: site.outside(site.machines[node].leave, "kexec"), "node01")
-        day.story.wait(800)
-        assert alerts_of(day, "node01") == ["PROBLEM in-installer"], site.story
+        site.until(lambda: site.terminal.engine._store.states["node01"].runs_installer, 200, pause=0.1)
+        if was_monitored:
+            day.story.wait(800)
+            assert alerts_of(day, "node01") == ["PROBLEM in-installer"], site.story
         site.type("recover node01 -y")
         site.until(lambda: site.runs("node01"), 200)
         assert site.runs("node01"), site.story
 
 
-@pytest.mark.many
 def test_node_without_its_disk_is_said_to_be_in_the_installer_however_often_it_has_booted():
     with new_day(1, Shape()) as day:
         day.story.mishap(lambda node: day.story.fault(node, "system-disk-gone"), "node01")
         for _ in range(3):
             day.story.wait(200)
             assert steps_of(day) == ["plasmatui help repair bring-back-a-node-that-is-in-the-installer"]
+            assert day.site.terminal.engine._store.states["node01"].runs_installer
             day.story.resets("node01")
 
 

@@ -98,6 +98,7 @@ class BootWatch:
         self._correlator = Correlator(self._know(nodes), self.usual.of)
         self._correlator.rules = self.rules
         self._correlator.last_login = self._last_login
+        self._correlator.clock = lambda: time.time()
         self._own_rules: Rulebook | None = None
         self.event_logs = EventLogs(self.rules, self._logged)
         self.on_power_off: Callable[[str], None] = lambda _: None

@@ -158,7 +158,8 @@ async def observe(node: str, site: Site, *, with_storage: bool = True, stopped_b
         await _read_signs_of_life(node, site, power)
     else:
         site.monitoring.login_worked(node)
-        if with_storage and (failed or missed or units != UnitsDown()):
+        may_be_installer = site.state(node).in_rescue  # one that kexec has started keeps the node's host key
+        if may_be_installer or (with_storage and (failed or missed or units != UnitsDown())):
             await site.monitoring.read_system(node)
         site.ledger.tell(node, "ssh", UnitsSeen(units))
     is_in_rescue = site.state(node).in_rescue
