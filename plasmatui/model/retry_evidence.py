@@ -54,8 +54,10 @@ def allows_undrain(state: NodeState, failure: FailedOperation) -> bool:
     row = failure.row_of(state.name)
     if row is None or state.name in failure.not_back:
         return False
-    has_come_back = state.name not in failure.achieved and has_booted_since(state, failure)
-    return row.error in OF_SERVICES or has_come_back or is_cause_gone(state, failure)
+    if row.error in OF_SERVICES:  # a health gate reports only its first error
+        return not state.units_down.others
+    was_not_back = failure.kind == "reboot" and state.name not in failure.achieved
+    return (was_not_back and has_booted_since(state, failure)) or is_cause_gone(state, failure)
 
 
 def has_booted_since(state: NodeState, failure: FailedOperation) -> bool:

@@ -23,6 +23,7 @@ from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.words import BmcStatus
 from plasmatui.report.operation_steps import error_on, recipe_after, retry_of, run
 from plasmatui.report.switch_ports import last_known_ports
+from plasmatui.units import first_few
 
 MOST_RETURNS: Final = 3
 """A fault that was repaired so often within a day goes to a person when it returns."""
@@ -38,7 +39,7 @@ def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None
         treatment = dataclasses.replace(treatment, fact=f"{treatment.fact} {why_off.sentence()}")
     by_hand = _work_by_hand(state, treatment)
     if cause is Cause.CORDON and failure is not None and not allows_undrain(state, failure):
-        return _before_undrain(failure, by_hand)
+        return _before_undrain(state, failure, by_hand)
     if treatment.findings:
         of_parts = by_finding(state, [each for each in judge(state).faults if each.finding.id in treatment.findings])
         return replace(of_parts, then=by_hand.then)
@@ -79,9 +80,9 @@ def _explained_by_failure(cause: Cause, failure: FailedOperation, by_hand: ByHan
     return None
 
 
-def _before_undrain(failure: FailedOperation, by_hand: ByHand) -> ByHand:
+def _before_undrain(state: NodeState, failure: FailedOperation, by_hand: ByHand) -> ByHand:
     """Return the work for a node that is out of service, after a failure whose cause may still be there."""
-    node, number = by_hand.nodes[0], failure.number
+    node, number = state.name, failure.number
     if error_on(node, failure) == STORAGE_MISSING:
         what = f"{node} has lost a file system, array or pool in operation {number}. Bring that back."
         return replace(by_hand, what=what, recipe=MISSING_STORAGE)
@@ -89,6 +90,8 @@ def _before_undrain(failure: FailedOperation, by_hand: ByHand) -> ByHand:
         fact = f"Operation {number} has left {node} out of service, since its old system did not work either."
     else:
         fact = f"Operation {number} ({failure.words}) has failed, and {node} is out of service."
+    if state.units_down.others:
+        fact += f" Units that have failed: {first_few(state.units_down.others)}."
     return replace(by_hand, what=f"{fact} Remove the cause that `plasmatui ops show {number}` names.")
 
 

@@ -437,6 +437,8 @@ def test_retry_is_a_command_only_if_it_finishes_work_whose_cause_was_seen_to_be_
     [
         ([], {}, True),
         ([failure("reboot", "service-unhealthy", achieved=("n1",))], {}, True),
+        ([failure("reboot", "service-unhealthy")], {"units_down": UnitsDown(others=("a.service",))}, False),
+        ([failure("update", "activation-failed")], BOOTED_SINCE, False),
         ([failure("update", "service-unhealthy", not_back=("n1",))], {}, False),
         ([failure("reboot", "ssh-lost")], {"facts": JUST_READ}, True),
         ([failure("reboot", "ssh-lost")], {"facts": READ_BEFORE}, False),
