@@ -16,7 +16,7 @@ from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import GENERATION_DRIFT, STORAGE_NOT_MOUNTED
 from plasmatui.model.node import NodeState
-from plasmatui.model.repairs import AFTER_COMMAND, CONSOLE, MISSING_STORAGE, OTHER_WORK, STOPPED_SERVICE, TOGETHER
+from plasmatui.model.repairs import AFTER_COMMAND, CONSOLE, DOWN, MISSING_STORAGE, OTHER_WORK, STOPPED_SERVICE, TOGETHER
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Power
 
@@ -34,6 +34,7 @@ class HazardKind(StrEnum):
     UNFINISHED_COMMAND = auto()
     SHARED_OUTAGE = auto()
     BUSY = auto()
+    UNSAFE_TO_START = auto()
 
 
 @dataclass(frozen=True)
@@ -60,6 +61,8 @@ _RULES: Final = {
     HazardKind.UNFINISHED_COMMAND: _Rule(_STARTS_SERVICES, AFTER_COMMAND, is_lasting=True),
     HazardKind.SHARED_OUTAGE: _Rule((Effect.STOPS_MACHINE,), TOGETHER),
     HazardKind.BUSY: _Rule((Effect.STOPS_MACHINE,), OTHER_WORK),
+    # A restart through the BMC switches a machine on if it is off.
+    HazardKind.UNSAFE_TO_START: _Rule((Effect.POWERS_ON, Effect.STOPS_MACHINE), DOWN),
 }
 
 
@@ -100,6 +103,9 @@ def hazards_of(
     if state.signs.outage or have_others_fallen_silent:
         text = f"Other nodes fell silent together with {state.name}, so it may be running."
         found.append(Hazard(HazardKind.SHARED_OUTAGE, text))
+    if state.why_off is not None and state.why_off.is_dangerous:
+        text = f"It may be unsafe to switch {state.name} on. {state.why_off.sentence()}"
+        found.append(Hazard(HazardKind.UNSAFE_TO_START, text))
     if work := " ".join(each.sentence() for each in blockers):
         fact = "was busy, and has not answered since" if is_silent else "is busy"
         found.append(Hazard(HazardKind.BUSY, f"{state.name} {fact}. {work}"))

@@ -43,6 +43,11 @@ class WhyOff(msgspec.Struct, frozen=True):
     def has_only_lost_mains(self) -> bool:
         return self.reasons == (OffReason.MAINS,)
 
+    @property
+    def is_dangerous(self) -> bool:
+        """Whether a start could damage the machine, or hurt somebody who works on it."""
+        return not {OffReason.HEAT, OffReason.POWER_FAULT, OffReason.OPEN_LID}.isdisjoint(self.reasons)
+
     def sentence(self) -> str:
         if not self.reasons:
             return "Its BMC does not say why it is off."

@@ -314,8 +314,9 @@ class Situation:
         return _doubted(step, " ".join(each.text for each in hazards), hazards[0].recipe, self._known(step))
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
-        """The step of a failed `--run` command says already that it has failed."""
-        unnamed = (each for each in self._hazards(command) if not each.recipe == step.recipe == AFTER_COMMAND)
+        """The step of a failed `--run` command says already that it has failed, and that of a node that is off why."""
+        explained = step.recipe if step.recipe in (AFTER_COMMAND, DOWN) else None
+        unnamed = (each for each in self._hazards(command) if each.recipe != explained)
         return replace(step, what=" ".join((step.what, *(each.text for each in unnamed))))
 
     def _hazards(self, command: Run) -> list[Hazard]:

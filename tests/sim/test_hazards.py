@@ -12,6 +12,7 @@ from plasmatui.engine.operations.plan_checks import situation_of
 from plasmatui.model.hazards import HazardKind
 from plasmatui.model.next_step import ByHand, Wait
 from plasmatui.operations.runner.hazard_check import BUSY_TIMEOUT
+from plasmatui.operations.update import activation
 from plasmatui.sim.host.units import UnitState
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
@@ -27,6 +28,7 @@ CONSOLE, TAKEN_OUT, STAGED, TESTED = (
 )
 LOST, UNMOUNTED, COMMAND = HazardKind.LOST_STORAGE, HazardKind.UNMOUNTED_STORAGE, HazardKind.UNFINISHED_COMMAND
 STOPPED, OUTAGE, BUSY = HazardKind.STOPPED_SERVICE, HazardKind.SHARED_OUTAGE, HazardKind.BUSY
+UNSAFE = HazardKind.UNSAFE_TO_START
 
 PLAIN, SERVICES = Shape(), Shape(has_voters=True, workers=1)
 UPGRADE_UNIT = "apt-daily-upgrade"
@@ -57,6 +59,12 @@ def fail_command(scene, options="--no-drain", command=UPGRADE):
     scene.read()  # a node that is seen to be well writes no firmware, so only the failure itself remains
 
 
+def overheat(scene):
+    scene.fault("thermal-trip")
+    scene.story.wait(60)
+    scene.clear("thermal-trip")
+
+
 def cut_off_with_a_neighbour(scene):
     for node in scene.site.shape.nodes[-2:]:
         scene.story.fault(node, "network-down")
@@ -75,6 +83,7 @@ REASONS = {
     COMMAND: (fail_command, "command"),
     OUTAGE: (cut_off_with_a_neighbour, "fell silent together"),
     BUSY: (lambda scene: scene.fault("inhibitor"), "fwupd"),
+    UNSAFE: (overheat, "overheated"),
 }
 """How each comes about, and the words by which a person recognises it."""
 
@@ -126,10 +135,10 @@ def fail_reboot_of_a_neighbour(scene, reason):
 
 
 PROPOSALS = {
-    lose_mains: (PLAIN, {TAKEN_OUT, STOPPED, LOST, COMMAND}, {None, CONSOLE, STAGED, TESTED, UNMOUNTED, BUSY}),
+    lose_mains: (PLAIN, {TAKEN_OUT, STOPPED, LOST, COMMAND, UNSAFE}, {None, CONSOLE, STAGED, TESTED, UNMOUNTED, BUSY}),
     lock_up: (PLAIN, {CONSOLE, STOPPED, LOST, UNMOUNTED, COMMAND}, {None, STAGED, TESTED, BUSY}),
     fail_service: (SERVICES, {CONSOLE, LOST, UNMOUNTED, COMMAND}, {None, STAGED, TESTED, BUSY}),
-    fail_reboot_of_a_neighbour: (PLAIN, {CONSOLE, TAKEN_OUT, STAGED, TESTED, LOST, OUTAGE, BUSY}, {None}),
+    fail_reboot_of_a_neighbour: (PLAIN, {CONSOLE, TAKEN_OUT, STAGED, TESTED, LOST, OUTAGE, BUSY, UNSAFE}, {None}),
 }
 """For each fault with a command: its site, the reasons that forbid the command, and those that do not concern it. A
 reason is missing where it cannot arise, as a lock-up cannot on a machine that is off."""
@@ -191,6 +200,8 @@ def test_services_that_our_own_operation_has_stopped_and_started_are_no_reason(l
         pytest.param(UNMOUNTED, SERVICES, "undrain NODE", marks=many),
         pytest.param(COMMAND, PLAIN, "reboot NODE", marks=many),
         pytest.param(OUTAGE, PLAIN, "power cycle NODE"),
+        pytest.param(UNSAFE, PLAIN, "power on NODE"),
+        pytest.param(UNSAFE, PLAIN, "recover NODE"),
     ],
 )
 def test_plan_names_the_reason_and_the_person_decides(reason, shape, line):
@@ -285,6 +296,48 @@ def test_rollback_resets_a_dead_node_unless_a_person_types(reason):
             scene.type(f"ops release {number} NODE continue")
             scene.until_it_ends_or_asks(number)
         assert scene.site.runs(scene.node), scene.told
+
+
+@pytest.mark.parametrize(
+    ("mishap", "words"),
+    [("overheats", "overheated"), pytest.param("is_opened", "lid is open", marks=many), ("loses_power", "")],
+)
+def test_rollback_switches_a_node_on_unless_its_bmc_reports_a_danger(mishap, words):
+    with scene_of(PLAIN) as scene:
+        number = scene.start("update NODE")
+        scene.site.until(lambda: step_of(scene.row(number), "see-health"), 300, pause=0.5)
+        getattr(scene.story, mishap)(scene.node)
+        scene.story.wait(10)
+        scene.clear("machine-down")
+        row = scene.until_it_ends_or_asks(number)
+        assert (bool(scene.machine.counters.orders), words in row.question) == (not words, True), scene.told
+        if words:
+            scene.clear("thermal-trip")
+            scene.clear("lid-open")
+            scene.type(f"ops release {number} NODE continue")
+            scene.until_it_ends_or_asks(number)
+        assert scene.site.runs(scene.node), scene.told
+
+
+@pytest.mark.parametrize("is_off", [True, pytest.param(False, marks=many)])
+def test_writing_of_the_boot_loader_is_waited_for_unless_the_node_is_seen_to_be_down(is_off):
+    ended, faults = activation.ended, ["machine-down" if is_off else "network-down"]
+
+    async def lose_the_result(work, unit, *rest, **options):
+        if "-boot-" in unit and faults:
+            options["known"] = ()
+            await scene.site.rack.set_fault(scene.node, faults.pop())
+        return await ended(work, unit, *rest, **options)
+
+    with scene_of(PLAIN) as scene:
+        scene.site.patch.setattr(activation, "ended", lose_the_result)
+        scene.fault("stays-off")
+        number = scene.start("update NODE")
+        scene.site.until(lambda: not faults, 300, pause=1)
+        scene.clear("machine-down")
+        row = scene.until_it_ends_or_asks(number, 400)
+        assert (row.steps[-1].id == "switch", scene.boots) == (not is_off, is_off), scene.told
+        assert scene.site.runs(scene.node)
 
 
 @many

@@ -357,7 +357,7 @@ def _why_not_recovered(work: NodeWork, order: RecoverOrder, now: Condition, untr
         text += f". {way}"
     if not work.site.state(work.node).holds_system:
         text = f"{text.removesuffix('.')}. No installed system is known on it. {_if_blank(work.node)}"
-    return text
+    return f"{now.why_off} {text}".lstrip()
 
 
 def _succeed(work: NodeWork, now: Condition, done: str) -> None:

@@ -159,6 +159,8 @@ class HazardCheck:
             return ()
         is_silent = stops and not await self._read_blockers()
         is_cut_off = is_own_decision and is_silent and await self._is_cut_off()
+        if is_own_decision and site.state(node).why_off is None:
+            await site.monitoring.read_why_off(node)
         found = hazards_of(
             effects,
             site.state(node),
@@ -170,7 +172,7 @@ class HazardCheck:
         open_ = (each for each in found if each.kind not in self._accepted)
         if not is_own_decision:
             return tuple(each for each in open_ if each.kind is HazardKind.BUSY)
-        return tuple(each for each in open_ if not each.is_lasting or (is_untouched and not self._is_in_plan(each)))
+        return tuple(each for each in open_ if self._holds_own_decision(each, is_untouched=is_untouched))
 
     async def _read_blockers(self) -> bool:
         """Return whether the node has answered. Its last answer stands until it is seen to be down, since an upgrade
@@ -183,10 +185,15 @@ class HazardCheck:
             self._blockers = ()
         return answer is not None
 
-    def _is_in_plan(self, hazard: Hazard) -> bool:
-        """Only the plans of operations that choose their steps record this."""
+    def _holds_own_decision(self, hazard: Hazard, *, is_untouched: bool) -> bool:
+        """Only the plans of operations that choose their steps record the reasons that they have named."""
         basis = self._work.record.basis
-        return basis is None or basis.hazards is None or hazard.kind in basis.hazards
+        named = None if basis is None else basis.hazards
+        if hazard.kind is HazardKind.UNSAFE_TO_START:  # it is never the operation's own doing
+            return hazard.kind not in (named or ())
+        if hazard.is_lasting:
+            return is_untouched and named is not None and hazard.kind not in named
+        return True
 
     async def _is_cut_off(self) -> bool:
         """Whether a silent node may only be behind a dead switch. What it shows of itself counts for more."""

@@ -16,6 +16,8 @@ from plasmatui.nix.rules.rule import Place
 from plasmatui.nix.switching import Outcome, Result
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.members.verdict import NodeHealth, how_to_ignore
+from plasmatui.operations.power.boot_wait import OFF_TIMEOUT
+from plasmatui.operations.runner.down import is_seen_down
 from plasmatui.operations.runner.endings import NodeFailedError, failed
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
@@ -147,7 +149,8 @@ async def ended(
     """Follow the unit until it ends. Return None if the node knows no such unit.
 
     Args:
-        silence: seconds after which to give up on a node that does not answer; 0: the step's limit.
+        silence: seconds after which to give up on a node that does not answer; 0: the step's limit, unless the node
+            is seen to be down.
         known: the results of a first check.
 
     Raises:
@@ -161,7 +164,7 @@ async def ended(
         except CommandError as error:
             if error.lasting:
                 raise
-            if silence and poll.elapsed - heard > silence:
+            if await _is_lost(work, poll.elapsed - heard, silence):
                 text = f"{work.node}: it stopped answering after the activation had started: {error.message}"
                 raise NodeFailedError("ssh-lost", text, (error.message,)) from error
             work.progress(
@@ -185,6 +188,12 @@ async def ended(
     if state.code != 0:  # a failed unit would count against the node's health
         await ask(system(work), release_argv(unit), limit=LIMIT)
     return Activation(switching.read_outcome(state.code, output), state.code, output, results)
+
+
+async def _is_lost(work: NodeWork, silent_for: float, silence: float) -> bool:
+    if silence:
+        return silent_for > silence
+    return silent_for > OFF_TIMEOUT and await is_seen_down(work.node, work.site)
 
 
 async def require_activated(work: NodeWork, done: Activation, before: NodeHealth) -> None:

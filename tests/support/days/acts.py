@@ -152,6 +152,13 @@ class Acts:
             self._boots[node] = record, machine.counters.boots + 1
             if self.is_proposed(record):
                 self._check_proposed_power_on(node, record)
+            if isinstance(record.order, UpdateOrder | RollbackOrder | RebootOrder):
+                self._check_power_on_for_rollback(node, record)
+
+    def _check_power_on_for_rollback(self, node, record):
+        dangers = {"thermal-trip", "lid-open"}.intersection(self._site.machines[node].faults.names())
+        if dangers and self._switched_off_by.get(node) != record.number:
+            self.fail(node, f"is switched on in spite of {min(dangers)}")
 
     def _check_proposed_power_on(self, node, record):
         site = self._site
