@@ -407,6 +407,43 @@ def test_new_engine_goes_on_waiting_for_a_busy_node(line):
         assert (scene.boots, scene.machine.interrupted) == (1, [])
 
 
+@pytest.mark.parametrize("line", ["boot NODE", pytest.param("reprovision NODE --confirm NODE", marks=many)])
+@pytest.mark.parametrize("is_cancelled", [True, pytest.param(False, marks=many)])
+def test_busy_node_that_reboots_by_itself_starts_its_own_system(line, is_cancelled):
+    with scene_of(PLAIN) as scene:
+        scene.fault("package-manager")
+        number = scene.start(line)
+        scene.site.until(lambda: "is busy" in scene.row(number).message, 200, pause=1)
+        if is_cancelled:
+            scene.type(f"ops cancel {number}")
+        scene.story.resets(scene.node)
+        scene.site.until(lambda: scene.boots and scene.site.runs(scene.node), 100, pause=0.5)
+        assert (scene.boots, scene.site.runs(scene.node)) == (1, True), scene.told
+        assert scene.until_it_ends_or_asks(number).state.value == ("cancelled" if is_cancelled else "done"), scene.told
+
+
+def test_own_reboot_of_a_busy_node_is_not_taken_for_ours():
+    with scene_of(PLAIN) as scene:
+        scene.fault("package-manager")
+        number = scene.start("reboot NODE")
+        scene.story.wait(30)
+        scene.story.resets(scene.node)
+        scene.site.until(lambda: scene.boots and scene.site.runs(scene.node), 100, pause=0.1)
+        scene.machine.host.power = lambda how: None  # its shutdown hangs
+        assert not scene.until_it_ends_or_asks(number, 120).state.ended, scene.told
+
+
+def test_busy_node_that_reboots_by_itself_does_not_start_an_untried_system():
+    with scene_of(PLAIN) as scene:
+        system = scene.site.system(scene.node)
+        before = system.chosen
+        scene.fault("package-manager")
+        release(scene.site.quick, 1, kernel="6.12.99")
+        number = scene.site.json(f"update {scene.node} -y --detach")["operation"]
+        scene.site.until(lambda: "is busy" in scene.row(number).message, 300, pause=1)
+        assert ("is busy" in scene.row(number).message, system.chosen) == (True, before), scene.told
+
+
 def restart_systemd(scene, seconds):
     """An upgrade of systemd does that."""
     host = scene.machine.host

@@ -76,6 +76,7 @@ class StepWork:
         self.site.machines.unusable.return_value = None
         self.site.monitoring.have_others_fallen_silent = AsyncMock(return_value=False)
         self.progress, self.amend, self.done_before, self.check_plan = Mock(), Mock(), Mock(), AsyncMock()
+        self.before_preparing = AsyncMock()
         self.log = self.lines.append
         self.one_at_a_time = OneAtATime()
 

@@ -156,6 +156,7 @@ async def install(work: NodeWork, filled: Filled, uefi: bool | None) -> None:
             _offer(work)  # without it, nothing shows whether the installer has run
         if filled.entry != work.site.inventory().nodes[work.node]:  # `replace` has written the new machine's card
             filled = await work.look("check-answers", lambda: _filled(work))
+        await work.before_preparing("power-up")
         await work.check_plan()
         await _announce(work)
         await power_up(work, device)

@@ -178,6 +178,7 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
     """Run the steps of `power_steps`."""
     again = work.history.was_begun("power-up")
     if not again:
+        await work.before_preparing("power-up")
         await work.check_plan()  # a build may have taken hours, and these steps prepare the next boot
     boot_device = _by_its_way(boot_device, work.node, work.site)
     own_iso = boot_device.image == iso_path(work.node)

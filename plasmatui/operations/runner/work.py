@@ -244,8 +244,7 @@ class NodeWork:
             if self._context.contract.to_bmc and not self._has_begun(self._steps.values()):
                 with self._cancellable():
                     await self._check.before_bmc()
-            with self._cancellable():
-                await self.hazards.before(step, self._steps.values(), is_untouched=self._untouched)
+            await self._check_hazards(step)
             waits = self._waits
             if step.disruptive:
                 await self._pass_guard(step, restores=restores)
@@ -362,6 +361,19 @@ class NodeWork:
         """
         with self._cancellable():
             await self._may_go_on()
+
+    async def before_preparing(self, id_: str) -> None:
+        """Wait until nothing speaks against a step that restarts the node. A busy node may end its work with a reboot
+        of its own, which must neither use our choice for the next boot, nor be taken for our restart.
+
+        Raises: as `HazardCheck.before`.
+        """
+        if not self.history.was_begun(id_):
+            await self._check_hazards(self._steps[id_])
+
+    async def _check_hazards(self, step: Step) -> None:
+        with self._cancellable():
+            await self.hazards.before(step, self._steps.values(), is_untouched=self._untouched)
 
     async def check_records(self) -> None:
         """Check that everything the node's steps write can be written. Skip this once the node is disturbed:

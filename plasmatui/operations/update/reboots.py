@@ -162,6 +162,7 @@ async def boot_new(work: NodeWork, change: Change) -> bool:
         for id_ in ("boot-once", "read-boot", "reboot", "wait-system", "check-system"):
             work.skip(id_, NOT_NEEDED)
         return False
+    await work.before_preparing("reboot")
     await work.act("boot-once", choose)
     before = await work.remember("read-boot", read_boot, str)
     await work.act("reboot", order_reboot, seen=lambda: rebooted(work, before))

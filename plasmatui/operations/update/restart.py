@@ -263,6 +263,7 @@ async def _maintain(work: NodeWork, order: RebootOrder, before: NodeHealth, soak
 
 
 async def _reboot(work: NodeWork) -> None:
+    await work.before_preparing("reboot")
     boot = await work.remember("read-boot", lambda: read_boot_id(work), str)
     await work.act("reboot", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot))
     await work.look("wait-system", lambda: wait_for_boot(work, System(other_than=boot), "reboot"))

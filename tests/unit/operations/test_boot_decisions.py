@@ -44,7 +44,7 @@ async def test_server_that_has_no_iso_is_refused(monkeypatch):
 @pytest.mark.parametrize(("was_begun", "comparisons"), [(False, 1), (True, 0)])
 async def test_plan_is_compared_before_a_power_up_but_not_once_that_has_begun(monkeypatch, was_begun, comparisons):
     monkeypatch.setattr(boot, "is_by_hand", lambda *_: True)
-    work = Mock(node="n1", check_plan=AsyncMock(), act=AsyncMock())
+    work = Mock(node="n1", before_preparing=AsyncMock(), check_plan=AsyncMock(), act=AsyncMock())
     work.history.was_begun.return_value = was_begun
     await boot.power_up(work, BootDevice(Device.DISK))
     assert work.check_plan.await_count == comparisons
