@@ -422,6 +422,17 @@ def test_busy_node_that_reboots_by_itself_starts_its_own_system(line, is_cancell
         assert scene.until_it_ends_or_asks(number).state.value == ("cancelled" if is_cancelled else "done"), scene.told
 
 
+@many
+def test_new_engine_does_not_wait_for_a_node_that_is_busy_only_after_its_reboot():
+    with scene_of(PLAIN) as scene:
+        number = scene.start("reboot NODE")
+        scene.site.until(lambda: step_of(scene.row(number), "see-health-again"), 200, pause=0.5)
+        scene.site.terminal.kill_engine()
+        scene.fault("inhibitor")
+        scene.site.quick.engine()
+        assert (scene.until_it_ends_or_asks(number, 200).state.value, scene.boots) == ("done", 1), scene.told
+
+
 def test_own_reboot_of_a_busy_node_is_not_taken_for_ours():
     with scene_of(PLAIN) as scene:
         scene.fault("package-manager")

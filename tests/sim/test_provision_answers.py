@@ -200,6 +200,23 @@ def test_a_machine_that_always_boots_from_the_network_is_installed_once_and_beco
         assert_installed(lab, lab.operator.ended(lab.operator.begin(plan)), wipes=2)
 
 
+def test_busy_node_is_offered_no_installer_until_it_is_free(monkeypatch):
+    install = unattended.install
+
+    async def become_busy_after_the_drain(*arguments):
+        await lab.site.rack.rack.set_fault(NODE, "inhibitor")
+        await install(*arguments)
+
+    with started(cluster=True) as lab:
+        assert_installed(lab, lab.operator.run(ProvisionOrder(), NODE))
+        monkeypatch.setattr(unattended, "install", become_busy_after_the_drain)
+        number = lab.operator.start(ReprovisionOrder(), NODE)
+        lab.operator.wait(number, "the wait for the node", lambda record: "is busy" in record.nodes[0].message)
+        assert lab.offers.get(NODE) is None
+        lab.site.rack.clear(NODE)
+        assert_installed(lab, lab.operator.ended(number), wipes=2)
+
+
 def of_the_manual(profile: str) -> str:
     own = {"kernel": "linux", "initrd": "initrd.gz", "values": {"mirror": "mirror", "root_hash": {"file": "hash"}}}
     return f"install: {json.dumps(PROFILES[profile]['install'] | own)}"

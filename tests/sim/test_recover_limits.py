@@ -103,3 +103,12 @@ def test_start_of_units_needs_no_quorum_and_repeats_no_other_job():
         assert has_started_all(), scene.told
         assert scene.units["prune"].state == "failed"
         assert not any(machine.counters.boots for machine in site.machines.values())
+
+
+def test_machine_that_overheats_again_is_switched_on_once_and_the_result_says_why_it_is_off():
+    with scene_of(Shape()) as scene:
+        scene.fault("thermal-trip")
+        scene.story.wait(60)
+        row = scene.until_it_ends_or_asks(scene.start("recover NODE"), 2400)
+        assert (row.error, "overheated" in row.message) == ("not-recovered", True), scene.told
+        assert scene.machine.counters.orders == 1

@@ -364,7 +364,7 @@ def test_step_says_both_why_a_machine_is_off_and_that_switching_it_on_has_failed
     tried = Attempt("power on", 200.0, False, Cause.POWER, operation=7)
     off = node("n1", "power-lost", power=OFF, why_off=WhyOff((OffReason.HEAT,)), attempts=(tried,))
     what = site(off).next_step("n1").what
-    assert ("overheated" in what, "`power on` has not helped" in what) == (True, True)
+    assert (what.count("overheated"), "`power on` has not helped" in what) == (1, True)
 
 
 @pytest.mark.parametrize("kind", ["update", "rollback"])
@@ -454,6 +454,13 @@ def test_undrain_is_a_command_only_if_the_cause_is_gone_or_undrain_checks_it(fai
     step = site(node("n1", flags=("cordoned",), **known), failed=failed).next_step("n1")
     assert gist(step) == ("undrain n1" if is_proposed else "by hand, undrain n1")
     assert ("ops show 7" in step_text(step)) is not is_proposed
+    assert ("a.service" in step_text(step)) is ("units_down" in known)
+
+
+@pytest.mark.parametrize("state", ["done", "failed"])
+def test_node_in_an_install_loop_runs_the_installer_only_once_that_is_up(state):
+    stage = StageState(Stage.INSTALLER_UP, 100.0, state=state, outcome="stopped")
+    assert node("n1", "install-loop", stage=stage).runs_installer is (state == "done")
 
 
 def test_retry_for_afterwards_names_what_speaks_against_it():
