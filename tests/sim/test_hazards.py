@@ -319,6 +319,18 @@ def test_rollback_switches_a_node_on_unless_its_bmc_reports_a_danger(mishap, wor
         assert scene.site.runs(scene.node), scene.told
 
 
+def test_rollback_that_was_refused_between_two_steps_does_not_count_as_done():
+    with scene_of(PLAIN) as scene:
+        number = scene.start("update NODE")
+        scene.site.until(lambda: step_of(scene.row(number), "see-health"), 300, pause=0.5)
+        scene.fault("thermal-trip")
+        scene.until_it_ends_or_asks(number)
+        scene.type(f"ops release {number} NODE stop")
+        scene.story.wait(60)
+        (failure,) = scene.site.terminal.engine._store.failed
+        assert (failure.went_back, failure.not_back) == ((), (scene.node,))
+
+
 @pytest.mark.parametrize("is_off", [True, pytest.param(False, marks=many)])
 def test_writing_of_the_boot_loader_is_waited_for_unless_the_node_is_seen_to_be_down(is_off):
     ended, faults = activation.ended, ["machine-down" if is_off else "network-down"]

@@ -205,6 +205,8 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
             )
         work.log(await run_gate_step(work, "see-back", lambda: _see_back(work, change, reason)))
     except NodeFailedError as error:
+        if work.record.steps[-1].result is StepResult.DONE:  # else a refusal between two steps looks like a success
+            work.amend(StepResult.FAILED, error.message)
         left_out = await _left_out(work, change, reason, error)
         faults = error.faults if isinstance(error, UnhealthyError) else Faults()
         text = left_out.message.rstrip(".")
