@@ -22,6 +22,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
+from plasmatui.trace import traced
 
 LIMIT: Final = 30.0
 AT_ONCE: Final = 16
@@ -165,9 +166,11 @@ class ProgramPower:
         turns = _turns.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(AT_ONCE))
         async with turns:
             try:
-                done = await process.run(
-                    command, timeout=timeout, max_bytes=_LONGEST, merged=True, env=direct_environment()
-                )
+                with traced.local((name,), node=self.target.node, is_private=True) as record:
+                    done = await process.run(
+                        command, timeout=timeout, max_bytes=_LONGEST, merged=True, env=direct_environment()
+                    )
+                    record.answered(done.code, done.out)
             except TimeoutError:
                 raise self._error("timeout", f"{name} was not done within {timeout:g} s") from None
             except (OSError, ValueError) as error:

@@ -31,6 +31,7 @@ from plasmatui.cluster.shapes import Json, cleaned, mapping, text
 from plasmatui.cluster.trust import Trust, TrustError
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.secrets import SecretError
+from plasmatui.trace import traced
 
 BODY_LIMIT: Final = 64 * 1024
 LIST_LIMIT: Final = 4 * 1024 * 1024
@@ -162,30 +163,32 @@ class ClusterClients:
         plain = method == "GET" and body is None and not token
         if method != "GET":
             sent.note(f"{method} {path} to {service} on {node}")
-        try:
-            async with asyncio.timeout(limit):
-                reply = await held.read(port or known.port, path, body_limit) if plain else None
-                if reply is None:
-                    reply = await held.send(method, port or known.port, path, body, token, body_limit)
-        except UnfitError as unfit:
-            if known.kind != "http":
-                raise ServiceError(REJECTED, node, service, str(unfit), uncertain=method != "GET") from None
-            reply = unfit.head  # its status is enough
-        except (httpx.HTTPError, httpx.InvalidURL, OSError, UnicodeError) as error:
-            told = from_network(
-                error,
-                node,
-                service,
-                name=self.host_name(node),
-                port=port or known.port,
-                changing=method != "GET",
-                status=known.hint("systemctl status"),
-            )
-            if told.id == UNTRUSTED:
-                await held.trust.refresh(known.verify_tls)
-            raise told from error
-        finally:
-            await held.release()
+        with traced.service(node, service, method, path, body, is_private=known.kind == "http") as record:
+            try:
+                async with asyncio.timeout(limit):
+                    reply = await held.read(port or known.port, path, body_limit) if plain else None
+                    if reply is None:
+                        reply = await held.send(method, port or known.port, path, body, token, body_limit)
+            except UnfitError as unfit:
+                if known.kind != "http":
+                    raise ServiceError(REJECTED, node, service, str(unfit), uncertain=method != "GET") from None
+                reply = unfit.head  # its status is enough
+            except (httpx.HTTPError, httpx.InvalidURL, OSError, UnicodeError) as error:
+                told = from_network(
+                    error,
+                    node,
+                    service,
+                    name=self.host_name(node),
+                    port=port or known.port,
+                    changing=method != "GET",
+                    status=known.hint("systemctl status"),
+                )
+                if told.id == UNTRUSTED:
+                    await held.trust.refresh(known.verify_tls)
+                raise told from error
+            finally:
+                await held.release()
+            record.answered(reply.status, reply.body)
         latency = time.monotonic() - begin
         decoded = _decoded(reply.body, node, service, reply.status, strict=method == "GET" and known.kind != "http")
         return Answer(
@@ -218,20 +221,26 @@ class ClusterClients:
         headers = {"Accept-Encoding": "identity"} | ({"Authorization": f"Bearer {token}"} if token else {})
         url = self.etcd_url(node, service) + path
         sent.note(f"{method} {path} to {service} on {node}")
-        try:
-            async with (
-                httpx.AsyncClient(verify=held.context, trust_env=False, timeout=_STREAM_TIMEOUT) as http,
-                http.stream(method, url, content=content, headers=headers, extensions={"sni_hostname": name}) as reply,
-            ):
-                if not reply.is_success:
-                    body = cleaned({"message": (await anext(reply.aiter_raw(), b""))[:200].decode(errors="replace")})
-                    raise refusal(Answer(node, service, reply.status_code, body, True, 0.0), f"{method} {path}")
-                yield reply.aiter_raw()
-        except httpx.HTTPError as error:
-            status = known.hint("systemctl status")
-            raise from_network(
-                error, node, service, name=name, port=known.port, changing=method != "GET", status=status
-            ) from error
+        with traced.service(node, service, method, path, is_private=True) as record:
+            try:
+                async with (
+                    httpx.AsyncClient(verify=held.context, trust_env=False, timeout=_STREAM_TIMEOUT) as http,
+                    http.stream(
+                        method, url, content=content, headers=headers, extensions={"sni_hostname": name}
+                    ) as reply,
+                ):
+                    record.answered(reply.status_code)
+                    if not reply.is_success:
+                        body = cleaned(
+                            {"message": (await anext(reply.aiter_raw(), b""))[:200].decode(errors="replace")}
+                        )
+                        raise refusal(Answer(node, service, reply.status_code, body, True, 0.0), f"{method} {path}")
+                    yield reply.aiter_raw()
+            except httpx.HTTPError as error:
+                status = known.hint("systemctl status")
+                raise from_network(
+                    error, node, service, name=name, port=known.port, changing=method != "GET", status=status
+                ) from error
 
     async def _open(self, node: str, service: Service) -> Held:
         """Return the connections to a service. They are replaced if the CA's file or the trust settings changed."""
@@ -285,6 +294,7 @@ class ClusterClients:
             raise ServiceError(UNTRUSTED, "", service, f"services.{service}: {error}") from None
         names = {self.etcd_url(node, service): (self.host_name(node), self.address(node)) for node in nodes}
         client = EtcdClient(tuple(names), tls=context, login=login, names=names if known.tls else None)
+        client.nodes = {self.etcd_url(node, service): node for node in nodes}
         if held is not None:
             self._replaced.append(held[1])  # a request may still be waiting for its answer
         self._etcd[service] = key, client

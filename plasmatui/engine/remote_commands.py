@@ -17,6 +17,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, ProgramTimeoutError
 from plasmatui.text import clean_line
+from plasmatui.trace.recording import withheld
 
 if TYPE_CHECKING:  # asyncssh takes a fifth of a second
     from plasmatui.remote.hosts import Hosts
@@ -109,7 +110,8 @@ class RemoteCommands:
         try:
             host = self._hosts().system(node)
             feed = Feed(piped.read(node), restarts_limit=body.input_restarts_timeout)
-            ran = await host.stream(argv, output.add, limit=body.timeout, input=feed, sudo=False)
+            with withheld("the user's command"):
+                ran = await host.stream(argv, output.add, limit=body.timeout, input=feed, sudo=False)
         except CommandError as error:
             problem = _problem(error, node, body)
             audit.failed(problem.message)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from plasmatui.base import process
 from plasmatui.model.command import CommandError
+from plasmatui.trace import traced
 
 MOST_OUTPUT = 16 * 1024 * 1024
 """Most bytes of a program's result that are read."""
@@ -42,8 +43,16 @@ async def run_local(
     Raises:
         CommandError: "program-missing": it cannot be started.
     """
+    record = traced.local(argv, is_private=bool(stdin))
+
+    def on_err(data: bytes) -> None:
+        record.answered(None, errors=record.errors + data)
+        on_message(data)
+
     try:
-        done = await process.run(argv, timeout=None, env=env, cwd=cwd, stdin=stdin, max_bytes=most, on_err=on_message)
+        with record:
+            done = await process.run(argv, timeout=None, env=env, cwd=cwd, stdin=stdin, max_bytes=most, on_err=on_err)
+            record.answered(done.code, done.out)
     except OSError as error:
         raise CommandError("program-missing", f"{argv[0]} cannot be started: {error.strerror}", lasting=True) from error
     return Ran(done.code, done.out)

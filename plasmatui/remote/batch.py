@@ -12,6 +12,7 @@ from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
 from plasmatui.remote.answers import NoAnswerError, has_gap, is_silent, until_answered
 from plasmatui.text import last_lines
+from plasmatui.trace import traced
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -33,6 +34,15 @@ class Question(tuple[str, ...]):
     """A program that never fails in silence. If it does, that is no answer, and an error."""
 
     __slots__ = ()
+
+
+class BatchScript(tuple[str, ...]):
+    """The command that runs a batch. It prints its random `marker` after each program."""
+
+    marker = ""
+
+    def without_marker(self) -> tuple[str, ...]:
+        return tuple(word.replace(self.marker, "end") for word in self)
 
 
 async def ask_batch(
@@ -63,10 +73,12 @@ async def run_batch(
         + ("; test $s = 0 || exit 0" if isinstance(argv, Guard) else "")
         for argv in programs
     )
+    command = BatchScript(("sh", "-c", script))
+    command.marker = end
     begun = len(programs)
     try:
         with sent.listening(None):  # the audit gets the programs, not the script around them
-            ran = await host.run(("sh", "-c", script), limit=limit, sudo=sudo, check=True)
+            ran = await host.run(command, limit=limit, sudo=sudo, check=True)
         parts = re.split(rf"\n{end} (\d{{1,3}})\n".encode(), ran.out)
         outputs = list(zip(parts[1::2], parts[::2], strict=False))
         begun = len(outputs)
@@ -76,6 +88,9 @@ async def run_batch(
     # Only the end of standard error is kept.
     errors = ([b""] * len(outputs) + ran.err.split(f"{end}\n".encode())[:-1])[-len(outputs) :]
     results = [Completed(int(status), out, err) for (status, out), err in zip(outputs, errors, strict=False)]
+    for argv, result in zip(programs, results, strict=False):
+        with traced.ssh(host.node, argv) as record:
+            record.answered(result.status, result.out, result.err)
     for argv, result in zip(programs, results, strict=False):
         if isinstance(argv, Question | Required) and is_silent(result):
             raise NoAnswerError(host.node, argv, result)

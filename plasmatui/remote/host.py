@@ -28,10 +28,13 @@ from plasmatui.remote.opener import Opener, Route, is_gone
 from plasmatui.remote.sudo import refusal, sudo_prefix
 from plasmatui.remote.taker import Sink, Taker
 from plasmatui.remote.target import Target
+from plasmatui.remote.tracing import traced_program
 from plasmatui.remote.trust import AcceptNew, Trust
 from plasmatui.remote.waiting import OnTry, wait_down, wait_up
 from plasmatui.remote.wrapper import write_wrapper
 from plasmatui.text import clean_line, decode, last_lines
+from plasmatui.trace import traced
+from plasmatui.trace.recording import withheld
 
 MOST_OUTPUT: Final = 16 * 1024 * 1024
 """Maximum bytes of standard output that `Host.run` keeps."""
@@ -220,7 +223,8 @@ class Host:
         """
         content = data if isinstance(data, bytes) else await asyncio.to_thread(data.read_bytes)
         argv = files.put_argv(path, mode, len(content), secrets.token_hex(4))
-        done = await self.run(argv, limit=limit, input=content, sudo=sudo)
+        with withheld(f"upload of {path}"):
+            done = await self.run(argv, limit=limit, input=content, sudo=sudo)
         if done.status != 0:
             lines = last_lines(done.err) or ("not all of it arrived",)
             raise CommandFailedError(self.node, ["write", path], done.status, lines)
@@ -232,7 +236,8 @@ class Host:
             CommandFailedError: it cannot be read.
             CommandError: as `run`; id "command-failed": the file has more than `most` bytes.
         """
-        done = await self.run(files.get_argv(path), limit=limit, sudo=sudo, check=True, most=most)
+        with withheld(f"download of {path}"):
+            done = await self.run(files.get_argv(path), limit=limit, sudo=sudo, check=True, most=most)
         if done.left_out and len(done.out) >= most:
             raise CommandError("command-failed", f"{self.node}: {clean_line(path, 200)} has more than {most} bytes")
         return done.out
@@ -350,7 +355,10 @@ class Host:
         link = await self._connected()  # only now is it known who logs in
         prefix = self._prefix(sudo)
         asked = guarded(self.node, argv) if prefix or self._target.user == "root" else tuple(argv)
-        async with link.channel(f"{self.node}: {shown(argv)}", limit):
+        async with (
+            link.channel(f"{self.node}: {shown(argv)}", limit),
+            traced_program(self.node, argv, output, has_input=data != b"") as record,
+        ):
             sent.note((*prefix, *argv), host=self.node)
             running = Running(str(self._target), output)
             if isinstance(output, Taker):
@@ -364,7 +372,7 @@ class Host:
                         running.feed_in_background(data.pieces, partial(_after_piece, data, deadline, limit))
                     else:
                         await running.pour(data)
-                    status = await running.ended()
+                    status = record.status = await running.ended()
             except TimeoutError as error:
                 over = await self._end(link, running, prefix, mark)
                 raise ProgramTimeoutError(self.node, argv, limit, over) from error
@@ -435,15 +443,20 @@ class Host:
             if self._gone:
                 raise CommandError("ssh-refused", f"ssh to {self._target}: {self._gone}", lasting=True)
             declared = self._declared
-            target = await self._opener.resolve(declared)
-            remembered = self.host_key if isinstance(self.trust, AcceptNew) else ""
-            try:
-                opened = await self._opener.open(target, self.trust, remembered)
-            except ConnectError as error:
-                if self.other_port in (0, target.port) or error.why not in (Why.REFUSED, Why.SILENT, Why.UNREACHABLE):
-                    raise
-                target = dataclasses.replace(target, port=self.other_port)
-                opened = await self._opener.open(target, self.trust, remembered)
+            with traced.login("ssh", self.node):
+                target = await self._opener.resolve(declared)
+                remembered = self.host_key if isinstance(self.trust, AcceptNew) else ""
+                try:
+                    opened = await self._opener.open(target, self.trust, remembered)
+                except ConnectError as error:
+                    if self.other_port in (0, target.port) or error.why not in (
+                        Why.REFUSED,
+                        Why.SILENT,
+                        Why.UNREACHABLE,
+                    ):
+                        raise
+                    target = dataclasses.replace(target, port=self.other_port)
+                    opened = await self._opener.open(target, self.trust, remembered)
             self._route = opened.route
             self._link = Link(opened, CHANNELS)
             if declared != self._declared or self._gone:  # `move`, `leave` or `shut` was called meanwhile

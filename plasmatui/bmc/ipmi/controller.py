@@ -26,6 +26,7 @@ from plasmatui.bmc.ipmi.session import DEVICE_ID, Session, log_on
 from plasmatui.bmc.ipmi.sockets import Sockaddr
 from plasmatui.bmc.ipmi.sol import SolConsole
 from plasmatui.model.quirks import OPEN_SESSION_LEVEL
+from plasmatui.trace import traced
 
 COMMAND_LIMIT: Final = 6.0
 """Seconds for one command with its retransmissions, unless the inventory sets `timeout`. Silence is not final: the
@@ -93,12 +94,17 @@ class IpmiController(IpmiRequests):
         limit = limit or self.target.timeout or COMMAND_LIMIT
         async with self._turn():
             session = await self._ensure()
-            try:
-                return await session.exchange(netfn, command, data, limit=limit, lun=lun, bridge=bridge, repeat=repeat)
-            except SessionLostError as error:
-                raise self.error("bmc-reset", f"session lost: {error}") from error
-            except TimeoutError:
-                raise await self._silent(session, limit) from None
+            with traced.ipmi(self.target.node, netfn, command, data) as record:
+                try:
+                    reply = await session.exchange(
+                        netfn, command, data, limit=limit, lun=lun, bridge=bridge, repeat=repeat
+                    )
+                except SessionLostError as error:
+                    raise self.error("bmc-reset", f"session lost: {error}") from error
+                except TimeoutError:
+                    raise await self._silent(session, limit) from None
+                record.answered(reply.code, reply.data)
+            return reply
 
     @contextlib.asynccontextmanager
     async def _turn(self) -> AsyncIterator[None]:
@@ -140,7 +146,8 @@ class IpmiController(IpmiRequests):
             self._lost("the session was lost")
             old = None
         try:
-            session = await self._log_on()
+            with traced.login("ipmi", self.target.node):
+                session = await self._log_on()
         except BmcError as error:
             if old is not None and error.id != "bmc-unreachable":  # the BMC is there, perhaps without a free session
                 if await _answers(old):

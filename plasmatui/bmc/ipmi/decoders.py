@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from concurrent.futures import TimeoutError as FutureTimeoutError
+from contextvars import copy_context
 from typing import Any, Final, Protocol, TypeVar
 
 import pyghmi.exceptions as pyghmi_errors
@@ -245,7 +246,7 @@ class Helpers:
 
             try:
                 async with asyncio.timeout(None) as limit:  # the wait for a free thread does not count
-                    found = await loop.run_in_executor(_threads(), in_turn)
+                    found = await loop.run_in_executor(_threads(), copy_context().run, in_turn)  # for `-v`
             except TimeoutError:
                 raise self._too_slow(what) from None
             # pyghmi trusts the BMC's records: a broken one can raise any exception.

@@ -15,6 +15,7 @@ from plasmatui.bmc.ipmi.requests import PORT, IpmiRequests
 from plasmatui.bmc.ipmi.rmcp import ADMINISTRATOR, Reply
 from plasmatui.bmc.ipmi.sol import QUEUE_LIMIT
 from plasmatui.text import clean_line
+from plasmatui.trace import traced
 
 ANSWER_LIMIT: Final = 30.0
 """Seconds for a request, unless the inventory sets a longer `timeout`. pyghmi usually gives up before."""
@@ -56,8 +57,11 @@ class PyghmiController(IpmiRequests):
     ) -> Reply:
         """As `IpmiRequests.command`. With `repeat` it is sent once: pyghmi would repeat it for many seconds."""
         request = {"netfn": netfn, "command": command, "data": data.hex(), "lun": lun, "bridge": bridge}
-        answer = await self._ask({"do": "command", **request, "retry": repeat == math.inf})
-        return Reply(answer["code"], bytes.fromhex(answer["data"]))
+        with traced.ipmi(self.target.node, netfn, command, data) as record:
+            answer = await self._ask({"do": "command", **request, "retry": repeat == math.inf})
+            reply = Reply(answer["code"], bytes.fromhex(answer["data"]))
+            record.answered(reply.code, reply.data)
+        return reply
 
     async def open_console(
         self, on_data: Callable[[bytes], None], on_down: Callable[[str, str], None], *, takeover: bool
@@ -111,7 +115,8 @@ class PyghmiController(IpmiRequests):
 
     async def _exchange(self, request: dict[str, object] | None) -> dict[str, Any]:
         if self._reader is None or self._reader.done():
-            await self._log_on()
+            with traced.login("ipmi", self.target.node):
+                await self._log_on()
         if request is None:
             return {}
         answer = await self._answer_to(request)

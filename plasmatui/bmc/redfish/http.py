@@ -32,6 +32,8 @@ from plasmatui.bmc.retries import HTTP_TIMEOUT
 from plasmatui.model.command import CommandError
 from plasmatui.model.quirks import IN_POST_MESSAGE, PASSWORD_CHANGE_MESSAGES, TEMPORARY_MESSAGES, TEMPORARY_STATUS
 from plasmatui.text import clean_line
+from plasmatui.trace import traced
+from plasmatui.trace.recording import Keep, Record, withheld
 
 PORT: Final = 443
 PLAIN_PORT: Final = 80
@@ -53,6 +55,7 @@ _HEADER_LIMIT: Final = 4096
 # Messages of h11 and httpcore for a closed connection. Their other protocol errors are real ones.
 _ENDED: Final = re.compile("Server disconnected|peer closed connection")
 _REDIRECTS: Final = frozenset({301, 302, 303, 307, 308})
+_TRACED_HEADERS: Final = frozenset({"allow", "etag", "location", "retry-after"})
 _NOT_OFFERED: Final = frozenset({404, 405, 501})
 # Message ids end with the same word in every registry and version. RAC0218 is from iDRAC.
 _LIMIT_IDS: Final = ("SessionLimitExceeded", "CreateLimitReachedForResource", "RAC0218")
@@ -236,7 +239,8 @@ class RedfishHttp:
         try:
             async with asyncio.timeout(CONNECT_LIMIT):
                 if session and session.path and last:
-                    await self._exchange(client, "DELETE", session.path, None, auth)
+                    with withheld("logout"):  # the path may contain the token
+                        await self._exchange(client, "DELETE", session.path, None, auth)
         except (BmcError, _DroppedError, TimeoutError):
             pass  # the BMC is down or slow: it ends the idle session itself later
         finally:
@@ -305,6 +309,18 @@ class RedfishHttp:
         body: Mapping[str, object] | None,
         headers: Mapping[str, str],
     ) -> Answer:
+        with traced.redfish(self._target.node, method, path, body) as record:
+            return await self._send(client, method, path, body, headers, record)
+
+    async def _send(
+        self,
+        client: httpx.AsyncClient,
+        method: str,
+        path: str,
+        body: Mapping[str, object] | None,
+        headers: Mapping[str, str],
+        record: Record,
+    ) -> Answer:
         what = f"{self.where}: {method} {clean_line(path, 120)}"
         try:
             async with asyncio.timeout(self._timeout):
@@ -326,6 +342,9 @@ class RedfishHttp:
                 )
             raise found from error
         self._answered = True
+        record.answered(response.status_code, data)
+        if record.keep is Keep.ALL:
+            record.headers = tuple(each for each in response.headers.items() if each[0] in _TRACED_HEADERS)
         answer = Answer(response.status_code, {}, response.headers)
         if not data or response.status_code in (204, 304):
             return answer

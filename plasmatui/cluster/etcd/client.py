@@ -21,6 +21,7 @@ from plasmatui.base import sent
 from plasmatui.base.tls import causes, verified
 from plasmatui.cluster.certificate import end as certificate_end
 from plasmatui.text import clean_line
+from plasmatui.trace import traced
 
 Body: TypeAlias = dict[str, Any]
 
@@ -74,6 +75,7 @@ class EtcdClient:
 
     Attributes:
         ends: when the certificate of each endpoint that has answered expires, in Unix seconds.
+        nodes: the node of each endpoint, for the trace.
     """
 
     def __init__(
@@ -88,6 +90,7 @@ class EtcdClient:
         self._login = login
         self._names = {endpoint.rstrip("/"): list(some) for endpoint, some in (names or {}).items()}
         self.ends: dict[str, float] = {}
+        self.nodes: dict[str, str] = {}
         self._token = ""
         self._suspect = False
         self._sending: set[asyncio.Task[httpx.Response]] = set()
@@ -156,8 +159,10 @@ class EtcdClient:
         Raises:
             EtcdError: it does not answer.
         """
-        async with self._exchange("GET", endpoint.rstrip("/") + "/health", None, READ_LIMIT) as answer:
-            data = await _read(answer)
+        with traced.service(self.nodes.get(endpoint, ""), "etcd", "GET", "/health") as record:
+            async with self._exchange("GET", endpoint.rstrip("/") + "/health", None, READ_LIMIT) as answer:
+                data = await _read(answer)
+            record.answered(answer.status_code, data)
         try:
             found = json.loads(data)
             well, reason = str(found["health"]).lower() == "true", str(found.get("reason", ""))
@@ -214,8 +219,10 @@ class EtcdClient:
         raise AssertionError
 
     async def _post(self, member: str, path: str, body: Body, limit: float, headers: Mapping[str, str]) -> Body:
-        async with self._exchange("POST", f"{member}/v3/{path}", body, limit, headers) as answer:
-            data = await _read(answer)
+        with traced.service(self.nodes.get(member, ""), "etcd", "POST", f"/v3/{path}", body) as record:
+            async with self._exchange("POST", f"{member}/v3/{path}", body, limit, headers) as answer:
+                data = await _read(answer)
+            record.answered(answer.status_code, data)
         return _told(data, answer.status_code, member)
 
     async def _authorised(self, member: str, limit: float, *, fresh: bool = False) -> dict[str, str]:

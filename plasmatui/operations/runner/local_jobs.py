@@ -14,6 +14,8 @@ from plasmatui.nix import job as jobs
 from plasmatui.nix.job import Ending, Job
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError, unfinished
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.trace import traced
+from plasmatui.trace.recording import MAX_ERRORS
 
 LOOK = 1.0
 """Seconds between two checks whether a job still prints output."""
@@ -79,7 +81,14 @@ class JobRun:
         self._job = await jobs.start(
             directory, argv, env, remove=remove, mask=mask, hide=hide, largest=largest, light=not parsed
         )
-        return await self._follow(self._job)
+        # Output that we do not parse is that of the user's own command.
+        with traced.local(argv if parsed else argv[:1], is_private=not parsed) as record:
+            try:
+                ending = await self._follow(self._job)
+                record.status = ending.code
+            finally:
+                record.answered(record.status, errors=self._job.tail(MAX_ERRORS))
+        return ending
 
     async def attach(self) -> Ending | None:
         """Follow the job that was started last. Return None if there is none. Raises: as `start`."""

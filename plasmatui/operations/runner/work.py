@@ -49,6 +49,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.turn_check import TurnCheck
 from plasmatui.remote.fence import fenced
 from plasmatui.text import clean_line, clean_text, clean_value
+from plasmatui.trace.recording import Cause, caused_by
 
 T = TypeVar("T")
 
@@ -455,8 +456,9 @@ class NodeWork:
         self._task = asyncio.current_task()
         self.update(state=OperationState.RUNNING)
         try:
-            await self.check_plan()  # also here, since harmless steps prepare the others: a boot device is set
-            await act(self)
+            with caused_by(Cause(operation=self.number, node=self.node)):
+                await self.check_plan()  # also here, since harmless steps prepare the others: a boot device is set
+                await act(self)
         except NodeFailedError as error:
             evidence = tuple(clean_line(line, 300) for line in error.evidence)
             self.update(
@@ -475,8 +477,8 @@ class NodeWork:
             raise
         except Exception as error:
             text = (
-                f"{self.node}: the engine failed ({type(error).__name__}). `plasmatui info` names the engine's log, "
-                "which has the details."
+                f"{self.node}: the engine failed ({type(error).__name__}). To report this, attach the files from "
+                f"`plasmatui bundle {self.number} -o report`."
             )
             self.update(state=OperationState.FAILED, error="internal", message=text)
             raise
@@ -553,7 +555,8 @@ class NodeWork:
                 )
                 raise NodeFailedError("journal", text)
             async with self._guard.watched(step.limit, self._at_risk), asyncio.timeout(step.limit) as self._limit:
-                with sent.listening(self._sent.add if acts else None):
+                cause = Cause(operation=self.number, node=self.node, step=step.id)
+                with sent.listening(self._sent.add if acts else None), caused_by(cause):
                     return await do()
         except (BmcError, CommandError) as error:
             raise self._failed(started, error.id, clean_line(error.message, own=True), acts) from None

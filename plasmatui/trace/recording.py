@@ -1,0 +1,150 @@
+"""Records exchanges at the transports, and passes them to the engine. In other processes nothing is kept."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from enum import Enum, auto
+from typing import Final, Self
+
+import msgspec
+
+MAX_OUTPUT: Final = 256 * 1024
+"""Bytes that are kept from the start of an answer."""
+
+MAX_ERRORS: Final = 16 * 1024
+"""Bytes that are kept from the end of a program's standard error."""
+
+
+class Keep(Enum):
+    """How much of an answer may be recorded."""
+
+    ALL = auto()
+    ERRORS = auto()  # the status, standard error, and why no answer came
+    STATUS = auto()
+
+
+class Cause(msgspec.Struct, frozen=True):
+    """On whose behalf requests are sent. Monitoring has neither a client nor an operation."""
+
+    client: int = 0
+    operation: int = 0
+    node: str = ""
+    step: str = ""
+
+
+MONITORING: Final = Cause()
+
+
+class Record(msgspec.Struct, gc=False):
+    """An exchange in memory. Use it as a context manager around the request, and call `answered` inside.
+
+    It is not masked yet, because most records are polls that nobody will read. It leaves the engine only as an
+    `Exchange`, which describes the fields.
+    """
+
+    protocol: str
+    node: str
+    request: str
+    keep: Keep
+    body: bytes = b""
+    status: int | None = None
+    output: bytes = b""
+    errors: bytes = b""
+    headers: tuple[tuple[str, str], ...] = ()
+    size: int = 0
+    problem: str = ""
+    cause: Cause = MONITORING
+    begin: float = 0.0
+    end: float = 0.0
+    count: int = 1
+    is_redundant: bool = False
+
+    def __enter__(self) -> Self:
+        self.begin = time.time()
+        if label := _withheld.get():
+            self.request, self.body, self.keep = label, b"", Keep.STATUS
+        return self
+
+    def answered(self, status: int | None, output: bytes = b"", errors: bytes = b"") -> None:
+        self.status = status
+        self.size = len(output)
+        if self.keep is Keep.ALL:
+            self.output = output[:MAX_OUTPUT]
+        if errors and self.keep is not Keep.STATUS:
+            self.errors = errors[-MAX_ERRORS:]
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        if self.is_redundant:
+            return
+        if error is not None:
+            self.problem = self._describe(error)
+        self.end = time.time()
+        self.cause = current_cause()
+        self.node = self.node or self.cause.node
+        publish(self)
+
+    def _describe(self, error: BaseException) -> str:
+        if isinstance(error, asyncio.CancelledError):
+            return "cancelled while waiting for the answer"
+        name = type(error).__name__
+        if self.keep is Keep.STATUS:  # the message may quote the request
+            return name
+        return str(error) or name
+
+
+Listener = Callable[[Record], None]
+
+
+class _Scope(msgspec.Struct):
+    cause: Cause
+
+
+_scope: ContextVar[_Scope | None] = ContextVar("trace scope", default=None)
+_withheld: ContextVar[str] = ContextVar("trace label", default="")
+_listeners: dict[Listener, asyncio.AbstractEventLoop] = {}
+
+
+def subscribe(listener: Listener) -> None:
+    """Pass the exchanges of the running event loop to `listener`."""
+    _listeners[listener] = asyncio.get_running_loop()
+
+
+def unsubscribe(listener: Listener) -> None:
+    _listeners.pop(listener, None)
+
+
+def publish(record: Record) -> None:
+    for listener, loop in tuple(_listeners.items()):
+        if loop is asyncio.get_running_loop():
+            listener(record)
+
+
+def current_cause() -> Cause:
+    scope = _scope.get()
+    return MONITORING if scope is None else scope.cause
+
+
+@contextmanager
+def caused_by(cause: Cause) -> Iterator[None]:
+    """Attribute the exchanges of the enclosed code, and of the tasks that it starts."""
+    scope = _Scope(cause)
+    token = _scope.set(scope)
+    try:
+        yield
+    finally:
+        scope.cause = MONITORING  # for tasks that outlive the block, such as a session's keep-alive
+        _scope.reset(token)
+
+
+@contextmanager
+def withheld(label: str) -> Iterator[None]:
+    """Keep the enclosed requests and their answers out of the trace. Only `label` and the status are recorded."""
+    token = _withheld.set(f"({label})")
+    try:
+        yield
+    finally:
+        _withheld.reset(token)

@@ -1,0 +1,113 @@
+"""Makes the record for each kind of request, and decides how much of its answer may be kept.
+
+Masking finds only secrets that we know, or that look like one. So answers that can hold other secrets are not recorded
+at all. The rules look at the request, so that they also cover a caller that does not think of the trace.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
+from typing import Final
+
+import msgspec
+
+from plasmatui.trace.recording import Keep, Record
+
+SECRET_NAME: Final = re.compile(
+    r"passw|passphrase|passcode|pwd|secret|token|credential|community|authorization|cookie|psk|key$|licensestring",
+    re.IGNORECASE,
+)
+"""Names of JSON properties whose values may be secret."""
+
+_PRIVATE_OUTPUT: Final = re.compile(
+    r"""
+      \b(journalctl|dmesg|coredumpctl)\b | \bsystemctl\b[^;|&]*\s(status|cat)\b     # logs
+    | \b(ps|pgrep|printenv|cmdline|environ|Environment|ExecStart)\b                 # arguments and variables
+    | \bkubectl\b(?!.*/(nodes|poddisruptionbudgets)\b)                              # pods include their variables
+    | \s--apply\s(?!builtins\.attrNames)                                            # values of a NixOS configuration
+    | \bcryptsetup\s
+    """,
+    re.VERBOSE,
+)
+_FILE_READER: Final = re.compile(r"(?<![\w=.-])(cat|head|tail|grep|sed|awk|dd|od|tar|base64)\s")
+_PATH: Final = re.compile(r"(?<![\w*}])/[\w.][^\s'\";|&)]*")
+_PUBLIC_PATH: Final = re.compile(
+    r"/proc/|/sys/(?!fs/pstore)|/dev/null|(/usr)?/s?bin\b|/etc/(os-release|resolv\.conf|NIXOS)"
+    r"|/run/systemd/(resolve|netif|inhibit|container)|/run/(current|booted)-system$|/nix/var/nix/profiles/system$"
+)
+
+_PUBLIC_API: Final = re.compile(
+    r"/health|/admin/(cluster|member)|/v1/(status|operator)/|/v3/(cluster/|maintenance/(status|alarm|transfer))"
+)
+"""Health and membership. Other requests to services carry the site's data, accounts or tokens."""
+
+_IPMI_SECRETS: Final = frozenset({(0x06, 0x47), (0x06, 0x56)})
+"""Set User Password and Set Channel Security Keys (IPMI 2.0, sections 22.30 and 22.25)."""
+
+
+def ssh(node: str, argv: Sequence[str], *, is_private: bool = False) -> Record:
+    """`is_private`: the output is a stream of data, or the program has input, which it may echo."""
+    request, keep = _command(tuple(argv))
+    return Record("ssh", node, request, Keep.STATUS if is_private else keep)
+
+
+def local(argv: Sequence[str], *, node: str = "", is_private: bool = False) -> Record:
+    """As `ssh`, for a program on this host."""
+    request, keep = _command(tuple(argv))
+    return Record("local", node, request, Keep.STATUS if is_private else keep)
+
+
+def login(protocol: str, node: str) -> Record:
+    """Nothing of a login is recorded, except whether it worked and our own message if it did not."""
+    return Record(protocol, node, "(login)", Keep.ERRORS)
+
+
+def ipmi(node: str, netfn: int, command: int, data: bytes) -> Record:
+    if (netfn, command) in _IPMI_SECRETS:
+        return Record("ipmi", node, "(password change)", Keep.STATUS)
+    return Record("ipmi", node, _raw_command(netfn, command, bytes(data)), Keep.ALL)
+
+
+def redfish(node: str, method: str, path: str, body: Mapping[str, object] | None) -> Record:
+    if body is None:
+        return Record("redfish", node, f"{method} {path}", Keep.ALL)
+    if _has_secret(body):  # a refusal quotes the value
+        return Record("redfish", node, f"{method} {path}", Keep.STATUS)
+    return Record("redfish", node, f"{method} {path}", Keep.ALL, msgspec.json.encode(body))
+
+
+def service(
+    node: str, name: str, method: str, path: str, body: Mapping[str, object] | None = None, *, is_private: bool = False
+) -> Record:
+    request = f"{name}: {method} {path}"
+    if is_private or not _PUBLIC_API.match(path):
+        return Record("http", node, request, Keep.ERRORS)
+    return Record("http", node, request, Keep.ALL, msgspec.json.encode(body) if body else b"")
+
+
+@lru_cache(maxsize=256)  # all nodes are polled with the same commands
+def _command(argv: tuple[str, ...]) -> tuple[str, Keep]:
+    words = " ".join(argv)
+    is_private = _PRIVATE_OUTPUT.search(words) or _reads_private_file(words)
+    return shlex.join(argv), Keep.ERRORS if is_private else Keep.ALL
+
+
+def _reads_private_file(command: str) -> bool:
+    if not _FILE_READER.search(command):
+        return False
+    paths = _PATH.findall(command)
+    return not paths or not all(map(_PUBLIC_PATH.match, paths))
+
+
+@lru_cache(maxsize=256)
+def _raw_command(netfn: int, command: int, data: bytes) -> str:
+    """Return the request as the arguments of ipmitool."""
+    return "raw " + " ".join(f"0x{byte:02x}" for byte in (netfn, command, *data))
+
+
+def _has_secret(body: Mapping[str, object]) -> bool:
+    nested = (value for value in body.values() if isinstance(value, Mapping))
+    return any(map(SECRET_NAME.search, body)) or any(map(_has_secret, nested))
