@@ -220,6 +220,7 @@ def _records_of_single_keys(entries: Items) -> list[Fields]:
 def _groups(documents: Sequence[Item]) -> Iterator[_Group]:
     waiting: list[tuple[Item, str, int, str]] = [(document, "", 0, "") for document in documents]
     seen: set[int] = set()
+    containers: set[int] = set()
     while waiting:
         item, key, depth, rack = waiting.pop(0)
         if isinstance(item, Word) or id(item) in seen or depth > _DEEPEST:
@@ -229,13 +230,47 @@ def _groups(documents: Sequence[Item]) -> Iterator[_Group]:
         if depth == 0 and isinstance(item, Fields) and not named and tells(item):
             name = name_in(item) or word(item, "metadata", NAME)
             named, key = [(name, item)] if name else [], word(item, "kind")
-        if named and not _PARTS.fullmatch(key):
+        if _are_containers(named, key):
+            containers.update(id(record) for _, record in named)
+        elif named and id(item) not in containers and not _PARTS.fullmatch(key):
             yield _Group(named, key, depth, rack)
         if isinstance(item, Fields):
             own = next((str(text) for name, text in item.items() if isinstance(text, Word) and _is_rack(name)), rack)
             waiting += [(each, name, depth + 1, heading(Row("", (name,))) or own) for name, each in item.items()]
         elif any(name for name, _ in named) or not named or not all(_tells_directly(record) for _, record in named):
             waiting += [(each, key, depth + 1, rack) for each in item]
+
+
+_RACKS: Final = re.compile(r"racks|cabinets", re.I)
+_MACHINES: Final = re.compile(r"machines|nodes|servers|hosts|blades", re.I)
+
+
+def _are_containers(named: Sequence[tuple[str, Fields]], key: str) -> bool:
+    """Whether the records under this key only group machines, as racks do. A machine can have named records too,
+    such as its NICs or its guests, so their number does not decide."""
+    if _MACHINES.fullmatch(key):
+        return False
+    records = [record for _, record in named]
+    members = [member for record in records for member in _members(record)]
+    if not members:
+        return False
+    if _RACKS.fullmatch(key):
+        return True
+    if any(map(_tells_directly, records)):
+        return False
+    if any(_MACHINES.fullmatch(list_key) or _RACKS.fullmatch(list_key) for list_key, _ in members):
+        return True
+    # No key says what the records are. Anything can have an id, and the names of parts repeat in each machine.
+    have_only_ids = all(_name_in_id(record) and not name_in(record) for record in records)
+    are_names_unique = len({name for _, name in members}) == len(members)
+    return have_only_ids and are_names_unique and len(members) > len(records)
+
+
+def _members(record: Fields) -> Iterator[tuple[str, str]]:
+    """Yield the key and the name of each nested record that may be a machine."""
+    for key, value in record.items():
+        if not isinstance(value, Word) and not _PARTS.fullmatch(key) and not _NO_MACHINES.search(key):
+            yield from ((key, name) for name, _ in _named(value) if name)
 
 
 def _is_rack(key: str) -> bool:
