@@ -8,7 +8,7 @@ class UnitsDown(msgspec.Struct, frozen=True, omit_defaults=True):
 
     Attributes:
         failed: systemd has given up on them.
-        stopped: they are inactive without a failure, as after `systemctl stop`.
+        stopped: they are down without a crash, as after `systemctl stop`, whatever their exit status.
         crashing: they have crashed, and systemd will restart them by itself.
         others: the failed units that belong to no service.
     """

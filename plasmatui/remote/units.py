@@ -21,10 +21,13 @@ FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=jso
 
 _PROPERTIES: Final = (
     "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart,RuntimeMaxUSec,"
-    "RestartForceExitStatus,ExecMainStartTimestampMonotonic,ActiveEnterTimestampMonotonic,InactiveExitTimestampMonotonic"
+    "RestartForceExitStatus,ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic,"
+    "InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic,ActiveExitTimestampMonotonic"
 )
 _MULTI_USER: Final = "multi-user.target"
 _WAITS_TO_RESTART: Final = "auto-restart"
+_UNCLEAN_STOPS: Final = ("exit-code", "signal", "core-dump", "timeout")
+"""The results that `systemctl stop` can leave. With "watchdog" or "oom-kill", systemd has stopped a faulty unit."""
 _UPTIME: Final = re.compile(rb"\d{1,12}\.\d{1,9}")
 _SUFFIX: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
 _OF_SESSIONS: Final = re.compile(
@@ -47,7 +50,8 @@ class Unit:
     `has_runtime_limit`: `RuntimeMaxSec=` ends each of its runs after a while.
     `may_request_restart`: `RestartForceExitStatus=` lets it ask for a restart, whatever `Restart=` says.
     `has_started`: its last run has become active.
-    `began`: when its last run began, in seconds after the kernel's start, or 0 if that is not known."""
+    `began`: when its last run began, in seconds after the kernel's start, or 0 if that is not known.
+    `was_told_to_stop`: systemd has ended its last run, as opposed to its main process exiting first."""
 
     active: str
     sub: str = ""
@@ -60,10 +64,19 @@ class Unit:
     may_request_restart: bool = False
     has_started: bool = False
     began: float = 0.0
+    was_told_to_stop: bool = False
 
     def is_planned_end(self, result: object) -> bool:
         """systemd calls the end at `RuntimeMaxSec=` a timeout. A unit whose start times out is never active."""
         return result == "timeout" and self.has_runtime_limit and (self.active == "active" or self.has_started)
+
+    @property
+    def is_stopped(self) -> bool:
+        """It is down without a crash. After `systemctl stop`, systemd still says "failed" if the program exits with
+        an error, as Java does with 143, or has to be killed."""
+        if self.active != "failed":
+            return self.active == "inactive"
+        return self.was_told_to_stop and self.result in _UNCLEAN_STOPS and not self.is_planned_end(self.result)
 
     @property
     def waits_to_restart(self) -> bool:
@@ -180,6 +193,16 @@ def _has_started(values: Mapping[str, str]) -> bool:
     return 0 < _timestamp(values, "ExecMainStart") <= _timestamp(values, "ActiveEnter")
 
 
+def _was_told_to_stop(values: Mapping[str, str]) -> bool:
+    """In a crash, the main process exits while the unit is active. In a stop, the unit leaves that state first. The
+    process of a oneshot unit has exited before the unit becomes active."""
+    became_active, left_active = _timestamp(values, "ActiveEnter"), _timestamp(values, "ActiveExit")
+    if not 0 < _timestamp(values, "InactiveExit") <= became_active <= left_active:
+        return False  # its last start has failed, so these times belong to an earlier run
+    exited = _timestamp(values, "ExecMainExit")
+    return exited > 0 and not became_active < exited <= left_active
+
+
 def _began(values: Mapping[str, str]) -> float:
     """A unit also leaves the inactive state when it begins to wait for its restart. It has no main process until its
     `ExecStartPre=` has ended."""
@@ -210,6 +233,7 @@ def parse_units(output: bytes) -> Units:
             bool(values.get("RestartForceExitStatus")),
             _has_started(values),
             _began(values),
+            _was_told_to_stop(values),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
     booting = state.strip() in (b"initializing", b"starting")

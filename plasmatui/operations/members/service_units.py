@@ -19,8 +19,8 @@ def units_down(units: Units, inventory: Inventory, node: str) -> UnitsDown:
     own_names = {*own, *(unit.id for unit in own.values())}
     others = (name for name in units.failed if name not in own_names)
     return UnitsDown(
-        failed=tuple(name for name, unit in own.items() if unit.active == "failed"),
-        stopped=tuple(name for name, unit in own.items() if unit.active == "inactive"),
+        failed=tuple(name for name, unit in own.items() if unit.active == "failed" and not unit.is_stopped),
+        stopped=tuple(name for name, unit in own.items() if unit.is_stopped),
         crashing=tuple(name for name, unit in own.items() if unit.crashed),
         others=tuple(name for name in others if not is_ignored(name, inventory.policy.ignore_units)),
     )

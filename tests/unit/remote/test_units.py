@@ -1,3 +1,8 @@
+from unittest.mock import Mock
+
+import pytest
+
+from plasmatui.operations.members import service_units
 from plasmatui.remote.units import Unit, Units, is_ignored, parse_units
 
 SHOWN = b"""starting
@@ -35,6 +40,33 @@ def test_units_are_found_by_alias_and_without_suffix():
 def test_job_that_ends_well_and_runs_again_has_not_crashed():
     units = parse_units(SHOWN)
     assert (units.get("app").crashed, units.get("poll").crashed) == (True, False)
+
+
+STOP = "InactiveExit ExecMainStart ActiveEnter ActiveExit ExecMainExit"
+"""Timestamps in their order. `tests/lab/test_node_units.py` has such endings on real systemd."""
+
+
+@pytest.mark.parametrize(
+    ("properties", "events", "is_stopped"),
+    [
+        pytest.param("Result=exit-code", STOP, True, id="exits with 143 when stopped"),
+        pytest.param("Result=timeout", STOP, True, id="stop times out"),
+        pytest.param("Result=exit-code", "InactiveExit ExecMainExit ActiveEnter ActiveExit", True, id="oneshot"),
+        pytest.param("Result=exit-code", "InactiveExit ActiveEnter ExecMainExit ActiveExit", False, id="crash"),
+        pytest.param("Result=watchdog", STOP, False, id="watchdog"),
+        pytest.param("Result=oom-kill", STOP, False, id="out of memory"),
+        pytest.param("Result=timeout RuntimeMaxUSec=1h", STOP, False, id="runtime limit"),
+        pytest.param("Result=exit-code", "ActiveEnter ActiveExit InactiveExit ExecMainExit", False, id="restart fails"),
+        pytest.param("Result=exit-code", "InactiveExit ExecMainExit", False, id="never active"),
+        pytest.param("Result=exit-code", "InactiveExit ActiveEnter ActiveExit", False, id="no main process"),
+    ],
+)
+def test_failed_unit_counts_as_stopped_only_after_a_stop(monkeypatch, properties, events, is_stopped):
+    times = [f"{name}TimestampMonotonic={time}" for time, name in enumerate(events.split(), 1)]
+    lines = ["degraded", "--", "[]", "--", "Id=app.service", "ActiveState=failed", *properties.split(), *times]
+    monkeypatch.setattr(service_units, "service_units", lambda *_: ("app",))
+    down = service_units.units_down(parse_units("\n".join(lines).encode()), Mock(), "n1")
+    assert (bool(down.stopped), bool(down.failed)) == (is_stopped, not is_stopped)
 
 
 def test_a_boot_waits_only_for_a_passphrase_once_its_services_have_started():
