@@ -8,13 +8,15 @@ import msgspec
 class BlockerKind(StrEnum):
     INHIBITOR = "shutdown-inhibitor"
     PACKAGE_MANAGER = "package-manager"
+    COMMAND = "command"
+    LEFTOVER_PROCESSES = "leftover-processes"
 
 
 class Blocker(msgspec.Struct, frozen=True):
     """Work on a node that a restart would break. Its texts come from the node, and are cleaned when they are read.
 
     Attributes:
-        who: the program or the unit.
+        who: the program, the unit, or a list of processes.
         why: the reason that an inhibitor gives, which may be "". For a package manager, what shows that it works.
     """
 
@@ -25,5 +27,9 @@ class Blocker(msgspec.Struct, frozen=True):
     def sentence(self) -> str:
         if self.kind is BlockerKind.PACKAGE_MANAGER:
             return f"A package manager is at work: {self.who} {self.why}."
+        if self.kind is BlockerKind.COMMAND:
+            return "The command of an earlier `reboot --run` still runs."
+        if self.kind is BlockerKind.LEFTOVER_PROCESSES:
+            return f"An earlier `reboot --run` left processes running: {self.who}."
         reason = f' with the reason "{self.why}"' if self.why else ""
         return f'"{self.who}" holds a shutdown inhibitor{reason}.'

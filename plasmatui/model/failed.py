@@ -8,8 +8,9 @@ from plasmatui.model.operation import NodeRecord
 
 RUN_FAILED: Final = "run-failed"
 RUN_UNFINISHED: Final = "run-unfinished"
-OF_COMMAND: Final = (RUN_FAILED, RUN_UNFINISHED)
-"""The errors of a node whose command of `reboot --run` has not ended well."""
+RUN_LEFT_PROCESSES: Final = "run-left-processes"
+OF_COMMAND: Final = (RUN_FAILED, RUN_UNFINISHED, RUN_LEFT_PROCESSES)
+"""The errors of a node whose command of `reboot --run` has failed, or whose processes were not seen to end."""
 
 OF_LOGIN: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 """The errors of a node that an operation could not reach."""

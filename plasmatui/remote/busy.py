@@ -1,4 +1,5 @@
-"""Ask a node whether a restart would break its work: a shutdown inhibitor, or a package manager. No lock is taken."""
+"""Ask a node whether a restart would break its work: a shutdown inhibitor, a package manager, or the processes of
+`reboot --run`. No lock is taken."""
 
 from __future__ import annotations
 
@@ -9,7 +10,9 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.model.busy import Blocker, BlockerKind
 from plasmatui.model.command import Completed
 from plasmatui.remote.answers import NoAnswerError
-from plasmatui.remote.batch import run_batch
+from plasmatui.remote.batch import Required, ask_batch, run_batch
+from plasmatui.remote.command_scripts import ACTIVE_COMMAND
+from plasmatui.remote.node_command import TIMEOUT, UNIT, children_of, name_children
 from plasmatui.text import clean_line, decode
 
 if TYPE_CHECKING:
@@ -54,6 +57,7 @@ _LIST_INHIBITORS: Final = (
 _HAS_STORED_INHIBITOR: Final = ("grep", "-rqs", "^MODE=block", "/run/systemd/inhibit")
 _LIST_LOCKS: Final = ("lslocks", "--raw", "--noheadings", "--notruncate", "--output=MODE,PID,COMMAND,PATH")
 _SHOW_UNITS: Final = ("systemctl", "show", "--property=Id,SubState", *UPGRADE_UNITS)
+_SHOW_COMMAND: Final = ("sh", "-c", ACTIVE_COMMAND, "active-command", UNIT)
 _HAS_SYSTEMD: Final = ("test", "-d", "/run/systemd/system")
 _NAME_OF_OWNER: Final = 'cat "/proc/$(cat "$1")/comm"'
 
@@ -74,10 +78,18 @@ async def read_blockers(host: Host, limit: float) -> tuple[Blocker, ...]:
         CommandError: the node cannot be asked, or nothing is found, and a program that would know gives no answer.
     """
     of_owners = (("sh", "-c", _NAME_OF_OWNER, "sh", path) for path in PID_FILES)
-    programs = (_LIST_INHIBITORS, _HAS_STORED_INHIBITOR, _LIST_LOCKS, _SHOW_UNITS, _HAS_SYSTEMD, *of_owners)
-    listed, stored, locks, units, systemd, *owners = await run_batch(host, programs, limit=limit)
+    programs = (_LIST_INHIBITORS, _HAS_STORED_INHIBITOR, _LIST_LOCKS, _SHOW_UNITS, _SHOW_COMMAND, _HAS_SYSTEMD)
+    listed, stored, locks, units, command, systemd, *owners = await run_batch(
+        host, (*programs, *of_owners), limit=limit
+    )
     inhibitors = _inhibitors(listed.out)
-    found = (*_running_upgrades(units.out), *_lock_holders(locks.out), *_pid_file_owners(owners), *(inhibitors or ()))
+    found = (
+        *_command_blockers(command.out),
+        *_running_upgrades(units.out),
+        *_lock_holders(locks.out),
+        *_pid_file_owners(owners),
+        *(inhibitors or ()),
+    )
     if found:  # systemd is away during its own upgrade, while dpkg holds its lock
         return tuple(dict.fromkeys(found))[:MOST_BLOCKERS]
     # Without logind or D-Bus, busctl fails. logind's own files tell that from a logind that is only away.
@@ -87,7 +99,22 @@ async def read_blockers(host: Host, limit: float) -> tuple[Blocker, ...]:
         raise NoAnswerError(host.node, _LIST_LOCKS, locks)
     if units.status != 0 and systemd.status == 0:
         raise NoAnswerError(host.node, _SHOW_UNITS, units)
+    if command.status != 0 and systemd.status == 0:
+        raise NoAnswerError(host.node, ("systemctl", "show", UNIT), command)
     return ()
+
+
+async def read_command_blockers(host: Host) -> tuple[Blocker, ...]:
+    """Return only the blockers that come from `reboot --run`. Raises `CommandError`."""
+    (command,) = await ask_batch(host, (Required(_SHOW_COMMAND),), limit=TIMEOUT)
+    return tuple(_command_blockers(command.out))
+
+
+def _command_blockers(output: bytes) -> Iterator[Blocker]:
+    if b"running" in output.splitlines():
+        yield Blocker(BlockerKind.COMMAND, UNIT)
+    elif children := children_of(output):
+        yield Blocker(BlockerKind.LEFTOVER_PROCESSES, name_children(children))
 
 
 def _inhibitors(output: bytes) -> list[Blocker] | None:

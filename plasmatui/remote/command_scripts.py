@@ -98,6 +98,27 @@ exit 0
 """
 """Prints `PID NAME` for each process that the command has left behind. Arguments: the directory, and the unit."""
 
+_ENTER_ACTIVE_DIRECTORY: Final = """
+supervisor=$(systemctl show --property=MainPID "$1") || exit
+process=/proc/${supervisor#MainPID=}
+cd -P "$process/cwd" 2>/dev/null || [ -e "$process/status" ] || exit 0
+has_ended() { [ "${PWD%%-*}" = /run/plasmatui ] && grep -qs '[0-9]' status; }
+"""
+"""Finds the directory of whichever command the unit supervises, and exits if there is none."""
+
+ACTIVE_COMMAND: Final = f"""{_ENTER_ACTIVE_DIRECTORY}
+has_ended || {{ echo running; exit 0; }}
+set -- "$PWD" "$1"
+{CHILDREN}"""
+"""Prints `running` while a command runs, and afterwards the same as `CHILDREN`. Argument: the unit."""
+
+FREE_UNIT: Final = f"""{_ENTER_ACTIVE_DIRECTORY}
+has_ended || {{ echo 'an earlier command still runs' >&2; exit 1; }}
+touch released || exit
+while [ "$(systemctl show --property=LoadState "$1")" = LoadState=loaded ]; do sleep 0.2; done
+"""
+"""Ends the supervisor of a command that has exited, and leaves its children running. Argument: the unit."""
+
 OUTPUT: Final = f"""
 cd "$1" 2>/dev/null || exit 0
 position=$2

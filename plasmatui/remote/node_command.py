@@ -30,6 +30,7 @@ UNITS: Final = "plasmatui-run*"
 """That unit, and the scope with the command's processes."""
 
 TIMEOUT: Final = 60.0
+NAMED_CHILDREN: Final = 5
 MAX_LINE: Final = 32_000
 """Bytes after which a line without an end is passed on."""
 
@@ -96,9 +97,19 @@ def _output_of(printed: bytes, wanted: int, *, is_last: bool) -> Output:
     return Output(tuple(lines), decode(unfinished), begin - wanted, begin + len(whole))
 
 
-def _children_of(printed: bytes) -> tuple[Child, ...]:
+def children_of(printed: bytes) -> tuple[Child, ...]:
     found = re.findall(r"^(\d{1,9}) (.*)$", decode(printed), re.MULTILINE)
     return tuple(Child(int(pid), clean_line(name, 40)) for pid, name in found)
+
+
+def name_children(children: tuple[Child, ...]) -> str:
+    names = ", ".join(f"{each.name} (PID {each.pid})" for each in children[:NAMED_CHILDREN])
+    return f"{names} and others" if len(children) > NAMED_CHILDREN else names
+
+
+async def free_unit(host: Host) -> None:
+    """Stop waiting for the children of an earlier command, so that another can start. Raises `CommandError`."""
+    await ask_batch(host, (Required(("sh", "-c", scripts.FREE_UNIT, "free-unit", UNIT)),), limit=TIMEOUT)
 
 
 async def require_root(host: Host) -> None:
@@ -107,12 +118,6 @@ async def require_root(host: Host) -> None:
     if uid.out.strip() != b"0":
         text = f"{host.node}: --run needs root. Log in as root, or set `ssh.sudo` in the inventory"
         raise CommandError("sudo-refused", text)
-
-
-async def is_any_running(host: Host) -> bool:
-    """Raises `CommandError`."""
-    (unit,) = await ask_batch(host, (_UNIT_STATE,), limit=TIMEOUT)
-    return unit.out.strip() not in _ENDED
 
 
 @dataclass(frozen=True)
@@ -170,7 +175,7 @@ class NodeCommand:
         is_same_boot = boot.out.strip() == self.boot_id.encode()
         if is_same_boot and claim.out.strip() == b"no":
             return Reading(State.NOT_STARTED)
-        children = _children_of(processes.out)
+        children = children_of(processes.out)
         has_status = status.out.strip().isdigit()
         is_active = is_same_boot and unit.out.strip() not in _ENDED
         if is_active or children or len(printed.out) >= scripts.MAX_BYTES:

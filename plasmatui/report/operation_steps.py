@@ -7,8 +7,9 @@ from collections.abc import Mapping
 from functools import lru_cache
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.failed import FailedOperation
+from plasmatui.model.failed import RUN_LEFT_PROCESSES, FailedOperation
 from plasmatui.model.findingkind import Recipe
+from plasmatui.model.hazards import HazardKind
 from plasmatui.model.judgement import is_up
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
@@ -148,6 +149,12 @@ def _after_achieved(node: str, failure: FailedOperation) -> ByHand:
 def _after_command(node: str, failure: FailedOperation) -> ByHand:
     """Only a person decides that a command runs a second time."""
     row = next(each for each in failure.nodes if each.node == node)
+    if row.error == RUN_LEFT_PROCESSES:
+        what = f"{row.message.removesuffix('.')}. A reboot kills these processes, so check that they are idle."
+        if failure.not_begun:
+            what += f" Operation {failure.number} has not reached {fold(failure.not_begun)}."
+        reboot = Run("reboot", (node,), ("--override", HazardKind.BUSY.value))
+        return ByHand(what, AFTER_COMMAND, (node,), then=reboot)
     sentences = [f"Operation {failure.number} has failed. {row.message.removesuffix('.')}."]
     if row.evidence:
         sentences.append(f"Its last lines: {' | '.join(row.evidence[-LAST_LINES:])}.")

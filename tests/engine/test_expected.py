@@ -190,8 +190,8 @@ async def test_monitoring_logs_in_to_a_held_node_unless_it_is_being_installed(si
     assert SystemLooks(site.store, Mock(), Mock(), Mock(expectations=site.expectations), Mock())._runs("n1") is is_read
 
 
-@pytest.mark.parametrize(("runs", "has_ended"), [(False, True), (True, False), (CommandError("ssh-lost", ""), False)])
+@pytest.mark.parametrize(("runs", "has_ended"), [((), True), ((Mock(),), False), (CommandError("ssh-lost", ""), False)])
 async def test_command_has_ended_only_if_systemd_says_so(site, monkeypatch, runs, has_ended):
     site.set(may_write_firmware=True)
-    answer(monkeypatch, examiner, is_any_running=runs)
+    answer(monkeypatch, examiner, read_command_blockers=runs)
     assert await examiner.Examiner(site.store, Mock(), Mock())._has_command_ended("n1", None) is has_ended

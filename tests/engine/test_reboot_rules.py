@@ -26,6 +26,7 @@ RUN, BOTH = RebootOrder(run="flash", run_timeout=10), RebootOrder(run="flash", i
 NIXOS = SystemFacts(1.0, SystemKind.NIXOS, running="a", booted="a", next="a", base="a")
 RUNS, ENDED = Reading(State.RUNS, output=Output(("writing",))), Reading(State.ENDED)
 CHILD = Reading(State.RUNS, children=(Child(7, "flash"),))
+FAILED_WITH_CHILD = Reading(State.RUNS, 3, children=CHILD.children)
 
 
 @pytest.fixture
@@ -37,7 +38,10 @@ def work(monkeypatch):
     answer(monkeypatch, run_command, require_no_command=None, read_boot_id="first", system=None)
     answer(monkeypatch, NodeCommand, start=None, read=ENDED, release=None)
     monkeypatch.setattr(restart, "with_turns", AsyncMock(side_effect=lambda order, plans, _: (order, plans)))
+    answer(monkeypatch, run_command, read_command_blockers=(), free_unit=None)
     made = StepWork()
+    made.hazards = AsyncMock(ignores_busy_node=False)
+    made.overrides_busy = False
     made.turns.before.return_value = ()
     made.site.hosts().system().check_sudo = AsyncMock()
     return made
@@ -193,8 +197,9 @@ async def test_only_a_plain_reboot_may_do_without_sudo(work, order, id_, is_opti
         ([RUNS] * 15 + [ENDED], False, ["stop"], "run-unfinished"),
         ([RUNS, RUNS, ENDED], True, ["wait"], None),
         ([CHILD, CHILD, ENDED], False, [], None),
-        ([CHILD], False, ["wait", "stop"], "run-unfinished"),
-        ([CHILD], True, ["stop"], "run-unfinished"),
+        ([CHILD], False, ["wait", "stop"], "run-left-processes"),
+        ([CHILD], True, ["stop"], "run-left-processes"),
+        ([FAILED_WITH_CHILD], False, ["stop"], "run-unfinished"),
     ],
 )
 async def test_person_decides_about_a_late_or_lost_command(work, monkeypatch, readings, is_cancelled, answers, id_):
@@ -203,6 +208,23 @@ async def test_person_decides_about_a_late_or_lost_command(work, monkeypatch, re
     error = await failure_of(restart.restart(work, RUN))
     assert (error and error.id, work.answers, "reboot" in work.acts) == (id_, [], id_ is None)
     assert ("writing" in work.lines) is (RUNS in readings)
+
+
+@pytest.mark.parametrize(("reading", "is_skipped"), [(CHILD, True), (RUNS, False), (FAILED_WITH_CHILD, False)])
+async def test_override_skips_only_the_children_of_a_successful_command(work, monkeypatch, reading, is_skipped):
+    answer(monkeypatch, NodeCommand, read=[reading, reading, ENDED])
+    work.overrides_busy = True
+    await run_command.run_command(work, RUN)
+    assert NodeCommand.release.called is is_skipped
+
+
+@pytest.mark.parametrize("is_accepted", [True, False])
+async def test_next_command_starts_beside_leftover_processes_only_if_accepted(work, monkeypatch, is_accepted):
+    answer(monkeypatch, run_command, read_command_blockers=(Mock(),))
+    work.hazards.ignores_busy_node = is_accepted
+    work.hazards.require_not_busy.side_effect = NodeFailedError("refused", "n1 is busy")
+    await failure_of(run_command.run_command(work, RUN))
+    assert (run_command.free_unit.called, NodeCommand.start.called) == (is_accepted, is_accepted)
 
 
 async def test_next_engine_asks_again_and_does_not_repeat_the_command(work):

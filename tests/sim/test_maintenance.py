@@ -1,6 +1,7 @@
 """`reboot --run` and `--if-needed` on the simulated rack. The lab has the same with real systemd."""
 
 import asyncio
+import json
 import signal
 import time
 from unittest.mock import AsyncMock, Mock
@@ -334,6 +335,7 @@ def test_cancel_interrupts_no_command_and_no_later_operation_does(rack):
     for later in (order(), order("true"), UpdateOrder()):
         row = operator.run(later, "node04").nodes[0]
         assert ("still runs" in row.message, row.disturbed) == (True, False)
+    assert rack.cli("reboot", "node04", "-y", "--override", "busy").code == 4
     time.sleep(300)
     assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == ([], 1, 0)
     assert operator.states()["node04"].may_write_firmware
@@ -350,6 +352,24 @@ def test_children_are_named_and_waited_for_until_a_person_says_otherwise(rack):
     assert ("sleep (PID" in row.question, row.answers, rebooted(rack)) == (True, ("wait", "done", "stop"), ["node05"])
     rack.cli("ops", "release", str(number), "node04", "done")
     assert (operator.ended(number).state, rebooted(rack)) == (DONE, ["node04", "node05"])
+
+
+def test_leftover_processes_make_a_node_busy_and_the_override_skips_them(rack):
+    reboot, daemon = ("reboot", "node04", "-y", "--soak", "1"), f"{COUNT}; sleep 900000 &"
+    assert rack.cli(*reboot, "--run", daemon, "--run-timeout", "10").code == 1
+    step = json.loads(rack.cli("nodes", "--json").out)["nodes"]["node04"]["next_step"]
+    assert "the command succeeded, but left sleep (PID" in step["text"]
+    assert step["then"] == "plasmatui reboot node04 --override busy"
+
+    operator = Operator(rack)
+    number = operator.start(order(), "node04")
+    operator.wait(number, "the wait", lambda record: "left processes running: sleep" in record.nodes[0].message)
+    rack.cli("ops", "cancel", str(number))
+    operator.ended(number)
+    assert rebooted(rack) == []
+
+    assert rack.cli(*reboot, "--run", daemon, "--override", "busy").code == 0
+    assert (rebooted(rack), runs(rack, "node04"), failed_operations(rack)) == (["node04"], 2, [])
 
 
 @pytest.mark.many

@@ -99,7 +99,7 @@ _OVERRIDE_ONE = click.option(
     multiple=True,
     help=(
         "Override the guard of this Kubernetes, Slurm or Ceph service. `busy` restarts a node in spite of a shutdown "
-        "inhibitor or a running package manager. All other guards still apply."
+        "inhibitor, a running package manager, or processes that `--run` left behind. All other guards still apply."
     ),
 )
 _BREAK = click.option(

@@ -22,7 +22,7 @@ from plasmatui.model.parts import PartKind, Reading
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.members.service_units import units_down
 from plasmatui.remote.apart import why_failed
-from plasmatui.remote.node_command import is_any_running
+from plasmatui.remote.busy import read_command_blockers
 from plasmatui.remote.unit_endings import Endings, ask_endings, without_idle_gettys
 from plasmatui.remote.unit_pace import steady_runs
 from plasmatui.remote.units import Units, is_ignored, units_argv, units_of
@@ -101,7 +101,7 @@ class Examiner:
         if state is None or not state.may_write_firmware:
             return False
         try:
-            return not await is_any_running(host)
+            return not await read_command_blockers(host)
         except CommandError:
             return False  # the next reading asks again
 

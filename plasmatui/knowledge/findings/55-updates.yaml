@@ -62,6 +62,17 @@ findings:
     example:
       - 'node04: the command was left to itself, and may still run, so the node was not rebooted'
 
+  - id: run-left-processes
+    severity: error
+    fails_again: true
+    cause: The command of `reboot --run` succeeded, but left processes running. The node stays out of service.
+    remedy: >-
+      If they are only daemons, such as gpg-agent, run `plasmatui reboot NODE --override busy`. Without the override,
+      the reboot waits for them.
+    seen: A person or `--yes` answers `stop` while only the command's children run.
+    example:
+      - 'node04: the command succeeded, but left gpg-agent (PID 812) running, so the node was not rebooted'
+
   - id: reboot-need-unknown
     severity: error
     fails_again: true

@@ -1,19 +1,25 @@
-"""While a command of `reboot --run` runs, no operation reboots its node over SSH, or activates a system on it."""
+"""While a command of `reboot --run` runs, no operation reboots its node over SSH, or activates a system on it.
+
+No override skips this. The processes that a command leaves behind only make its node busy (`hazard_check.py`).
+"""
 
 from __future__ import annotations
 
+from plasmatui.model.busy import BlockerKind
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.node_command import UNITS, is_any_running
+from plasmatui.remote.busy import read_command_blockers
+from plasmatui.remote.node_command import UNITS
 
 
 async def require_no_command(work: NodeWork) -> None:
     """Ask the node, and raise `NodeFailedError` while a command runs."""
-    if await is_any_running(system(work)):
-        text = f"{work.node}: the command of an earlier `reboot --run`, or a child of it, still runs"
+    blockers = await read_command_blockers(system(work))
+    if any(each.kind is BlockerKind.COMMAND for each in blockers):
+        text = f"{work.node}: the command of an earlier `reboot --run` still runs"
         look = f"plasmatui ssh {work.node} -- systemctl status '{UNITS}'"
-        raise NodeFailedError("refused", f"{text}. It is never interrupted. See `{look}`.")
+        raise NodeFailedError("refused", f"{text}. It is never interrupted. Wait, or kill it yourself: see `{look}`.")
 
 
 async def require_command_ended(work: NodeWork) -> None:

@@ -9,7 +9,7 @@ from typing import Final
 
 from plasmatui import units
 from plasmatui.model.command import CommandError
-from plasmatui.model.failed import OF_LOGIN, RUN_FAILED, RUN_UNFINISHED
+from plasmatui.model.failed import OF_LOGIN, RUN_FAILED, RUN_LEFT_PROCESSES, RUN_UNFINISHED
 from plasmatui.model.operation import RebootOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.runner.endings import DONE, EVIDENCE, STOP, NodeFailedError
@@ -20,7 +20,8 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT
 from plasmatui.operations.update.reboots import read_boot_id
 from plasmatui.remote.answers import until_answered
-from plasmatui.remote.node_command import UNIT, Child, NodeCommand, Output, Reading, State
+from plasmatui.remote.busy import read_command_blockers
+from plasmatui.remote.node_command import UNIT, Child, NodeCommand, Output, Reading, State, free_unit, name_children
 from plasmatui.text import clean_line
 
 START: Final = "start-command"
@@ -29,7 +30,6 @@ INTERVAL: Final = 1.0
 MAX_INTERVAL: Final = 5.0
 LINES_AT_ONCE: Final = 2000
 """Lines that are logged before the engine's other work gets its turn."""
-NAMED_CHILDREN: Final = 5
 
 _LEAVE: Final = {STOP: "leave the node out of service, without a reboot"}
 
@@ -67,11 +67,13 @@ async def run_command(work: NodeWork, order: RebootOrder) -> None:
     """Run `command_steps`.
 
     Raises:
-        NodeFailedError: `RUN_FAILED`, with the command's last lines; `RUN_UNFINISHED`: a person has left the node.
+        NodeFailedError: `RUN_FAILED`, with the command's last lines; `RUN_UNFINISHED` or `RUN_LEFT_PROCESSES`: a
+            person has left the node.
     """
     command = NodeCommand(work.mark, await work.remember("read-command-boot", lambda: _read_boot(work), str))
 
     async def start() -> None:
+        await _make_way(work)
         work.commit()
         try:
             await until_answered(lambda: command.start(system(work), order.run))
@@ -95,14 +97,17 @@ async def _read_boot(work: NodeWork) -> str:
     return await read_boot_id(work)
 
 
+async def _make_way(work: NodeWork) -> None:
+    """All commands share one unit, which stays active while an earlier one has children."""
+    if work.hazards.ignores_busy_node or not await read_command_blockers(system(work)):
+        await free_unit(system(work))
+    else:
+        await work.hazards.require_not_busy()
+
+
 def _as_last_drawn(line: str) -> str:
     """A progress bar overwrites itself after each carriage return."""
     return clean_line(line.rstrip("\r").rpartition("\r")[2])
-
-
-def _named(children: tuple[Child, ...]) -> str:
-    names = ", ".join(f"{each.name} (PID {each.pid})" for each in children[:NAMED_CHILDREN])
-    return f"{names} and others" if len(children) > NAMED_CHILDREN else names
 
 
 class _Follower:
@@ -115,6 +120,7 @@ class _Follower:
         self._last_lines: deque[str] = deque(maxlen=EVIDENCE)
         self._position = Output().position
         self._children: tuple[Child, ...] = ()
+        self._status = 0
         self._is_released = False
         self._has_asked_after_cancel = False
         has_run = min(max(0.0, time.time() - work.history.begun(START)), timeout)  # before the engine restarted
@@ -126,6 +132,7 @@ class _Follower:
             work.log("The engine has restarted. The command is not repeated; its output is read again.")
         with work.unlimited():
             if work.recall(START, bool):
+                await self._read()  # the command may have ended since
                 await self._hold("The node was held when the engine stopped.")
             async for poll in Polls(INTERVAL):
                 reading = await self._read()
@@ -140,8 +147,10 @@ class _Follower:
                     await self._hold("The operation was cancelled, and a command is never interrupted.")
                 elif reading.state is State.ENDED:
                     break
+                elif reading.children and reading.status == 0 and work.overrides_busy:
+                    self._is_released = True
                 elif time.monotonic() >= self._deadline:
-                    await self._hold(f"The command was not seen to end within {units.duration(self._timeout)}.")
+                    await self._hold(f"The time limit of {units.duration(self._timeout)} has passed.")
                 poll.interval = INTERVAL if reading.output.lines else min(MAX_INTERVAL, INTERVAL + poll.elapsed / 10)
         return "it ended with status 0"
 
@@ -157,10 +166,9 @@ class _Follower:
             return Reading(State.RUNS)
         await self._log(reading)
         if reading.children and not self._children:
-            work.log(
-                f"The command has ended with status {reading.status}. Its children run on: {_named(reading.children)}"
-            )
-        self._children = reading.children
+            names = name_children(reading.children)
+            work.log(f"The command has ended with status {reading.status}. Its children run on: {names}")
+        self._children, self._status = reading.children, reading.status
         work.progress(self._progress(reading))
         return reading
 
@@ -183,22 +191,25 @@ class _Follower:
 
     def _progress(self, reading: Reading) -> str:
         if reading.children:
-            return f"waits for the command's children: {_named(reading.children)}"
+            return f"waits for the command's children: {name_children(reading.children)}"
         last_line = self._last_lines[-1] if self._last_lines else "it has printed nothing yet"
         return _as_last_drawn(reading.output.unfinished) or last_line
 
     async def _hold(self, why: str) -> None:
         work = self._work
         work.keep(START, True)  # a restarted engine must not go on without the answer
-        danger = "It may be writing firmware"
+        danger = "The command may be writing firmware"
         answers = {WAIT: "wait for the command's end, and then finish this node"}
         if self._children:
-            danger = f"Its children still run, and may be writing firmware: {_named(self._children)}"
+            danger = (
+                f"The command exited with status {self._status}, "
+                f"but its children still run, and may be writing firmware: {name_children(self._children)}"
+            )
             answers[DONE] = "go on although a reboot kills them"
         answer = await work.ask(f"{work.node}: {why} {danger}", answers | _LEAVE)
         work.keep(START, False)
         if answer == STOP:
-            raise self._left("the command was left to itself, and may still run")
+            raise self._left_running()
         self._is_released = answer == DONE
         self._has_asked_after_cancel = work.is_cancelled
         self._deadline = time.monotonic() + self._timeout
@@ -210,6 +221,14 @@ class _Follower:
             raise self._left("it is not known whether the command has finished")
         return "a person answered that it has succeeded"
 
-    def _left(self, why: str) -> NodeFailedError:
+    def _left_running(self) -> NodeFailedError:
+        if not self._children:
+            return self._left("the command was left to itself, and may still run")
+        names = name_children(self._children)
+        if self._status != 0:
+            return self._left(f"the command ended with status {self._status}, and left {names} running")
+        return self._left(f"the command succeeded, but left {names} running", RUN_LEFT_PROCESSES)
+
+    def _left(self, why: str, error: str = RUN_UNFINISHED) -> NodeFailedError:
         text = f"{self._work.node}: {why}, so the node was not rebooted"
-        return NodeFailedError(RUN_UNFINISHED, text, tuple(self._last_lines))
+        return NodeFailedError(error, text, tuple(self._last_lines))

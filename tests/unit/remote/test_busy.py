@@ -33,7 +33,8 @@ async def test_a_node_without_these_programs_has_no_blockers(read):
         {"busctl": Completed(0, b'a(ssssuu) 1 "shutdown" "cut off')},
         {"busctl": Completed(1, err=b"Call failed: Connection timed out"), "grep": Completed(0)},
         {"lslocks": Completed(1)},
-        {"systemctl": Completed(1), "test": Completed(0)},
+        {"sh": Completed(1), "test": Completed(0)},
+        {"systemctl": Completed(1), "sh": Completed(0), "test": Completed(0)},
     ],
 )
 async def test_no_answer_is_not_a_no(read, answers):

@@ -10,11 +10,14 @@ from plasmatui.sim.host.shell import Call, Shell, no_input
 
 _FIRST_POSITION = 10**15
 _FIRST_PID = 4712
+_ACTIVE = "/run/plasmatui-run.cwd"
+"""Stands for the supervisor's /proc/PID/cwd."""
 
 
 async def supervise(call: Call, shell: Shell, directory: str) -> int:
     output = f"{directory}/output.{_FIRST_POSITION}"
     call.files.write(output, b"")
+    call.files.write(_ACTIVE, directory.encode())
 
     def collect(data: bytes) -> None:
         call.files.write(output, call.files.read(output) + data)
@@ -39,6 +42,27 @@ def _children(call: Call, arguments: list[str]) -> int:
     return 0
 
 
+def _active_directory(call: Call, unit: str) -> str:
+    is_active = call.host.units.is_active(unit) and call.files.find(_ACTIVE)
+    return call.files.read(_ACTIVE).decode() if is_active else ""
+
+
+def _active_command(call: Call, arguments: list[str]) -> int:
+    directory = _active_directory(call, arguments[0])
+    if directory and not call.files.find(f"{directory}/status"):
+        call.say("running")
+    return _children(call, [directory]) if directory else 0
+
+
+def _free_unit(call: Call, arguments: list[str]) -> int:
+    if directory := _active_directory(call, arguments[0]):
+        if not call.files.find(f"{directory}/status"):
+            return call.fail("an earlier command still runs")
+        call.files.write(f"{directory}/released", b"")
+        call.host.units.remove(arguments[0])
+    return 0
+
+
 def _output(call: Call, arguments: list[str]) -> int:
     output, position = f"{arguments[0]}/output.{_FIRST_POSITION}", int(arguments[1])
     if call.files.find(output):
@@ -50,6 +74,8 @@ def _output(call: Call, arguments: list[str]) -> int:
 SCRIPTS: dict[str, Callable[[Call, list[str]], int]] = {
     "save-login": lambda call, arguments: 0,
     "command-children": _children,
+    "active-command": _active_command,
+    "free-unit": _free_unit,
     "command-output": _output,
 }
 """By the name that a script gets as `$0`."""
