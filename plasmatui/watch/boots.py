@@ -12,7 +12,7 @@ import re
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Stage
 from plasmatui.watch.facts import BootFacts, is_boot_client
-from plasmatui.watch.names import Role, role_of
+from plasmatui.watch.names import Role, name_of, role_of
 
 APART = 5.0
 """Two sources may differ by this many seconds for the same event: clocks, delays, whole seconds."""
@@ -37,6 +37,9 @@ _POWER_ON = re.compile(
     re.I,
 )
 _NETWORK_ROM = ("PXEClient", "HTTPClient")
+_DOWNLOADS = frozenset({K.HTTP_REQUEST, K.HTTP_PROGRESS})
+_FETCHED_BEFORE = {Role.KERNEL: 1, Role.INITRD: 2}
+"""`BootFacts.fetched` of a boot that downloads such a file next."""
 
 
 def starts_boot(facts: BootFacts, signal: Signal) -> bool:
@@ -79,6 +82,39 @@ def is_late(facts: BootFacts, signal: Signal, present: float = math.inf) -> bool
     if signal.wall is None or facts.begin is None:
         return False
     return signal.wall < min(facts.begin, present) - APART
+
+
+def is_interrupted_download(previous: BootFacts, current: BootFacts, signal: Signal) -> bool:
+    """Whether a line is about a kernel or initrd that the previous boot was downloading when the machine was reset.
+
+    A web server logs a request when it ends, and a machine that is reset closes no connection. So the line has a time
+    within the next boot: nginx writes it after its `send_timeout`, which is 60 seconds by default.
+    """
+    if signal.kind not in _DOWNLOADS or not is_boot_client(signal) or role_of(signal.file) not in _FETCHED_BEFORE:
+        return False
+    return _was_downloading(previous, signal.file) and not _may_have_requested(current, signal.file)
+
+
+def _was_downloading(facts: BootFacts, file: str) -> bool:
+    has_started_kernel = facts.console >= 2
+    if has_started_kernel or _mentions(facts, file, K.HTTP_REQUEST):
+        return False
+    was_next = facts.fetched == _FETCHED_BEFORE[role_of(file)]
+    return was_next or _mentions(facts, file, K.IPXE_FETCH, K.HTTP_PROGRESS)
+
+
+def _may_have_requested(facts: BootFacts, file: str) -> bool:
+    role = role_of(file)
+    if facts.fetched >= _FETCHED_BEFORE[role] or _mentions(facts, file, K.IPXE_FETCH, K.IPXE_FETCHED):
+        return True
+    # The web server logs nothing before the kernel if the script is embedded in iPXE, or comes by TFTP.
+    has_loader = facts.has(K.IPXE_START, K.TFTP_REQUEST) or any(exchange.ipxe for exchange in facts.exchanges)
+    return role is Role.KERNEL and has_loader
+
+
+def _mentions(facts: BootFacts, file: str, *kinds: SignalKind) -> bool:
+    """Only names are compared, because a console may show a relative URL."""
+    return any(name_of(mark.first.file) == name_of(file) for mark in facts.find(*kinds))
 
 
 def is_old_panic(facts: BootFacts, signal: Signal) -> bool:

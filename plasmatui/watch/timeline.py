@@ -11,7 +11,7 @@ from itertools import takewhile
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind, UnknownClient
 from plasmatui.model.facts import Identity as IdentityReading
 from plasmatui.model.words import Severity, Stage
-from plasmatui.watch.boots import is_late, is_old_panic, starts_boot
+from plasmatui.watch.boots import is_interrupted_download, is_late, is_old_panic, starts_boot
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.dead_end import is_dead_end, is_halted, nothing_boots, resets_itself
 from plasmatui.watch.facts import BootFacts
@@ -147,7 +147,9 @@ class Correlator:
             return _NOBODY
         if starts_boot(facts, signal):
             facts = self._next_boot(node, track, signal)
-        elif (previous := track.previous) is not None and is_late(facts, signal, self.clock()):
+        elif (previous := track.previous) is not None and (
+            is_late(facts, signal, self.clock()) or is_interrupted_download(previous, facts, signal)
+        ):
             facts = previous
         if signal.wall is not None and signal.wall - now > facts.skew:
             facts.skew, facts.skew_line = signal.wall - now, signal
