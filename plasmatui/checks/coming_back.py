@@ -18,7 +18,7 @@ from plasmatui.model.facts import SystemKind
 from plasmatui.model.messages import group_messages
 from plasmatui.model.power_report import RestorePolicy
 from plasmatui.remote.facts import read_facts
-from plasmatui.remote.self_restart import SelfRestart, ask_self_restart
+from plasmatui.remote.self_restart import SelfRestart, Watchdog, ask_self_restart
 from plasmatui.storage.unlocking import Unlocking, ask_unlocking
 
 WATCHDOG_SECONDS: Final = 300
@@ -74,7 +74,8 @@ _POLICIES: Final = {
     RestorePolicy.ALWAYS_OFF: Verdict(
         Answer.NO,
         "its power restore policy is always-off",
-        "run `ipmitool chassis policy previous` on the node, or set the policy in the BMC or the firmware's setup",
+        "run `ipmitool chassis policy previous` on the node (`always-on` behind a UPS), "
+        "or set the policy in the BMC or the firmware's setup",
     ),
     RestorePolicy.PREVIOUS: _YES,
     RestorePolicy.ALWAYS_ON: _YES,
@@ -105,20 +106,28 @@ def judge_hang(system: System) -> Verdict:
         return Verdict(Answer.NOT_KNOWN, "its watchdog's driver does not say whether it is armed")
     if not watchdogs:
         fix = "enable the watchdog in the firmware's setup, or give a virtual machine one"
-        return Verdict(Answer.NO, "Linux finds no hardware watchdog", fix)
-    # systemd takes the first device, and leaves it off if it refuses the time (src/shared/watchdog.c).
-    seconds = min(WATCHDOG_SECONDS, watchdogs[0].longest or WATCHDOG_SECONDS)
+        return Verdict(Answer.NO, "Linux finds no hardware watchdog that can reset it", fix)
+    return Verdict(Answer.NO, "its watchdog is not armed", _how_to_arm(watchdogs[0], system))
+
+
+def _how_to_arm(watchdog: Watchdog, system: System) -> str:
+    # systemd takes the first device by default, and leaves it off if it refuses the time (src/shared/watchdog.c).
+    seconds = min(WATCHDOG_SECONDS, watchdog.longest or WATCHDOG_SECONDS)
+    settings = {"RuntimeWatchdogSec": f"{seconds}s"}
+    if watchdog.number:
+        settings["WatchdogDevice"] = f"/dev/watchdog{watchdog.number}"
     if system.is_nixos:
-        setting = f'systemd.settings.Manager.RuntimeWatchdogSec = "{seconds}s";'
-        fix = f'add `{setting} boot.kernelParams = [ "watchdog.stop_on_reboot=1" ];` to its configuration'
+        lines = " ".join(f'systemd.settings.Manager.{name} = "{value}";' for name, value in settings.items())
+        fix = f'add `{lines} boot.kernelParams = [ "watchdog.stop_on_reboot=1" ];` to its configuration'
     else:
+        lines = " and ".join(f"`{name}={value}`" for name, value in settings.items())
         fix = (
-            f"set `RuntimeWatchdogSec={seconds}s` in /etc/systemd/system.conf, "
-            "add the kernel parameter `watchdog.stop_on_reboot=1`, and reboot"
+            f"set {lines} in /etc/systemd/system.conf, add the kernel parameter `watchdog.stop_on_reboot=1`, and reboot"
         )
     if system.kernel.has_crash_kernel:
         fix = f"if a reset may cut a crash dump short, {fix}"
-    return Verdict(Answer.NO, "its watchdog is not armed", fix)
+    # Patroni opens the device only on the leader, so an idle device may still be needed.
+    return f"{fix}, unless a program such as Patroni needs the watchdog"
 
 
 async def after_panic(context: Context) -> Found:

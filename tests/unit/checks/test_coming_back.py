@@ -29,6 +29,7 @@ def system(panic, more="", *, is_nixos=True):
 
 
 ARMED, IDLE = watchdog(state="active", identity="iTCO_wdt"), watchdog(state="inactive", identity="iTCO_wdt")
+AMT = watchdog(state="active", identity="iamt_wdt")
 
 
 @pytest.mark.parametrize(
@@ -41,6 +42,11 @@ ARMED, IDLE = watchdog(state="active", identity="iTCO_wdt"), watchdog(state="ina
         (0, "", NO, NO),
         (0, watchdog(state="active", identity="Software Watchdog"), NO, NO),
         (0, IDLE + watchdog(1, state="active"), YES, YES),
+        (0, AMT, NO, NO),
+        (0, AMT + watchdog(1, state="active"), YES, YES),
+        (0, watchdog(state="active", identity="mlx-wdt-aux", options="0x8580"), NO, NO),
+        (0, watchdog(state="active", identity="mlx-wdt-main", options="0x81a0"), YES, YES),
+        (0, watchdog(state="active", options="unreadable"), YES, YES),
         (30, watchdog(), YES, NOT_KNOWN),
         (30, IDLE + IPMI, YES, NOT_KNOWN),
         (0, IPMI, NOT_KNOWN, NOT_KNOWN),
@@ -64,6 +70,17 @@ def test_fix_fits_the_system_and_the_device():
     assert "RuntimeWatchdogSec=127s" in judge_hang(system(0, small, is_nixos=False)).fix
     assert "crash dump" in judge_hang(system(0, IDLE + CRASH_KERNEL)).fix
     assert "sysctl" in judge_panic(system(0, is_nixos=False)).fix
+
+
+def test_fix_names_the_device_if_the_first_one_only_raises_an_alarm():
+    both = AMT + watchdog(1, state="inactive", identity="iTCO_wdt")
+    assert 'Manager.WatchdogDevice = "/dev/watchdog1";' in judge_hang(system(0, both)).fix
+    assert "`WatchdogDevice=/dev/watchdog1`" in judge_hang(system(0, both, is_nixos=False)).fix
+    assert "WatchdogDevice" not in judge_hang(system(0, IDLE)).fix
+
+
+def test_fix_warns_that_another_program_may_need_an_idle_watchdog():
+    assert "unless a program such as Patroni" in judge_hang(system(0, IDLE)).fix
 
 
 def test_equal_nodes_are_named_together_and_each_no_has_its_fix():
