@@ -329,6 +329,27 @@ def test_modules_get_the_inputs_and_stay_out_of_the_images(tmp_path: Path) -> No
     assert with_watchdog == sorted(DISK_LAYOUTS)
 
 
+WATCHDOG_IS_ARMED = {
+    'boot.kernelModules = [ "softdog" ];': False,
+    'boot.kernelModules = [ "kvm-intel" ];': True,
+    "services.watchdogd.enable = true;": False,
+    'services.patroni = { enable = true; settings.watchdog.mode = "required"; };': False,
+    'services.patroni = { enable = true; settings.watchdog.mode = "off"; };': True,
+    'services.patroni = { enable = false; settings.watchdog.mode = "required"; };': True,
+    "services.patroni.enable = true;": True,
+}
+"""Whether systemd takes the watchdog on a node with these settings."""
+
+
+@pytest.mark.parametrize(("settings", "is_armed"), WATCHDOG_IS_ARMED.items())
+def test_watchdog_stays_off_if_another_program_needs_it(tmp_path: Path, settings: str, is_armed: bool) -> None:
+    flake = put(tmp_path, inventory())
+    (flake / "modules").mkdir()
+    (flake / "modules/default.nix").write_text(f"{{ {settings} }}")
+    manager = evaluate(flake)["single"]["systemd"]["settings"]["Manager"]
+    assert (manager["RuntimeWatchdogSec"] == "5min") is is_armed
+
+
 @pytest.mark.parametrize("edit", ["", "{ mine = true; }"])
 @pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
 def test_nodes_of_a_converted_flake_evaluate_as_before(tmp_path: Path, version: str, edit: str) -> None:

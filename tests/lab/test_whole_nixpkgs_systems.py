@@ -22,6 +22,7 @@ from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.node import luks
 from tests.lab.node.units import provisioning_unit
+from tests.lab.test_pxe_nix import WATCHDOG_IS_ARMED
 from tests.lab.test_whole_nixpkgs import evaluate, pytestmark, rendered  # noqa: F401 - a fixture and the marks
 from tests.support import manual
 from tests.support.rented import unit_texts
@@ -125,6 +126,17 @@ def test_watchdog_is_armed_after_the_initrd_and_yields_to_crash_dumps_and_other_
     assert "watchdog.stop_on_reboot=1" in found["parameters"]
     assert found["initrd"] is None
     assert found["others"] == ["off", None, "5min", "15s"]
+
+
+def test_watchdog_stays_off_if_another_program_needs_it(evaluate, tmp_path):  # noqa: F811
+    rendered(tmp_path, INVENTORY)
+    expected = WATCHDOG_IS_ARMED | {"services.patroni = { enable = true; softwareWatchdog = true; };": False}
+    required = """({ pkgs, ... }: {
+      services.patroni = { scope = "lab"; name = "plain"; nodeIp = "192.0.2.11"; postgresqlPackage = pkgs.postgresql; };
+    })"""
+    modules = " ".join(f"{{ imports = [ {required} ]; {settings} }}" for settings in expected)
+    found = evaluate(WATCHDOG.replace("MODULES", modules))
+    assert found["others"] == ["5min" if is_armed else None for is_armed in expected.values()]
 
 
 def test_initrd_has_the_bond_and_vlan_of_the_system(system):

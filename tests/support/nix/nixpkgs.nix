@@ -31,7 +31,7 @@ let
     optional = condition: value: if condition then [ value ] else [ ];
     optionalAttrs = condition: value: if condition then value else { };
     genAttrs = names: value: builtins.listToAttrs (map (name: { inherit name; value = value name; }) names);
-    nixosSystem = { system, modules, specialArgs ? { } }: rec { config = merge "config" ([ { nixpkgs.system = system; networking.nftables.enable = override 1500 false; boot.crashDump.enable = override 1500 false; } ] ++ builtins.concatMap (valuesOf (specialArgs // { inherit config; })) modules); };
+    nixosSystem = { system, modules, specialArgs ? { } }: rec { config = merge "config" ([ { nixpkgs.system = system; networking.nftables.enable = override 1500 false; boot.crashDump.enable = override 1500 false; boot.kernelModules = override 1500 [ ]; } ] ++ builtins.concatMap (valuesOf (specialArgs // { inherit config; })) modules); };
   };
 
   # Packages are told by their names.

@@ -26,7 +26,7 @@ GENERATED = {
     "a kernel that panics goes back without a BMC": '"panic=30"',
     "a machine that hangs is reset after five minutes": '(lib.mkOverride 1400 "5min")',
     "no watchdog runs on under the installer of kexec": '"watchdog.stop_on_reboot=1"',
-    "no watchdog cuts a crash dump": "RuntimeWatchdogSec = lib.mkIf (!config.boot.crashDump.enable)",
+    "no watchdog cuts a crash dump": "lib.mkIf (!config.boot.crashDump.enable && ",
     "deleted generations are collected": "nix.gc = { automatic = lib.mkDefault true;",
     "a new board boots without an entry in its firmware": "boot.loader.grub.efiInstallAsRemovable = true;",
     "the boot menu takes keys from the serial line": "terminal_input --append serial",
