@@ -5,7 +5,8 @@ from __future__ import annotations
 import itertools
 import os
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +16,7 @@ from plasmatui.flake.boot_network import differences, network_of, with_recorded_
 from plasmatui.flake.console_password import HASH_FILE
 from plasmatui.flake.deployed import has_header, look, machine_in, text_of, was_rendered
 from plasmatui.flake.edits import State, conflict_text, digest, is_recorded, is_same, locate, state_of, token_digest
+from plasmatui.flake.firewall import Firewall
 from plasmatui.flake.git import GIT_TIMEOUT as GIT_TIMEOUT
 from plasmatui.flake.git import committed_files, tell_git
 from plasmatui.flake.git import tell_git_of_moves as tell_git_of_moves  # released under this module
@@ -42,13 +44,14 @@ class Draft:
 
     texts: dict[str, str]
     states: dict[str, State]
+    observed_hosts: tuple[IPv4Address, ...] = ()
 
     def having(self, *states: State) -> dict[str, str]:
         return {path: text for path, text in sorted(self.texts.items()) if self.states[path] in states}
 
     def without(self, nodes: Collection[str]) -> Draft:
         folders = {f"nodes/{name}" for name in nodes}
-        return Draft({path: text for path, text in self.texts.items() if locate(path)[0] not in folders}, self.states)
+        return replace(self, texts={path: text for path, text in self.texts.items() if locate(path)[0] not in folders})
 
     @property
     def changes(self) -> dict[str, str]:
@@ -82,22 +85,25 @@ def is_generated(inventory: Inventory) -> bool:
         return False
 
 
-def files_of(inventory: Inventory, installed: Mapping[str, str]) -> dict[str, str]:
+def files_of(
+    inventory: Inventory, installed: Mapping[str, str], observed_hosts: tuple[IPv4Address, ...] = ()
+) -> dict[str, str]:
     """Return the flake's files by path, and write nothing. Arguments and errors: see `generate_again`."""
     inventory = with_recorded_network(inventory, place_of(inventory))
     kept = find_kept(inventory, [place_of(inventory)])
-    return node_configs.flake(inventory, kept, installed, place_of(inventory))
+    return node_configs.flake(inventory, kept, installed, place_of(inventory), observed_hosts)
 
 
-def draft_of(inventory: Inventory, installed: Mapping[str, str]) -> Draft:
+def draft_of(inventory: Inventory, installed: Mapping[str, str], *, installing: bool = False) -> Draft:
     """Compare the flake with the inventory, and write nothing. Arguments and errors: see `generate_again`."""
-    texts = files_of(inventory, installed)
+    hosts = Firewall(inventory, place_of(inventory)).hosts_to_record(installed, installing=installing)
+    texts = files_of(inventory, installed, hosts)
     states = {path: state_of(place_of(inventory), path, text) for path, text in texts.items()}
     # The new text of such a layout has the user's edits, or says how the disks were just formatted.
     for name in {*look(place_of(inventory)).layouts, *installed}:
         if states.get(path := f"nodes/{name}/disko.nix") in (State.EDITED, State.CONFLICT, State.UNKNOWN):
             states[path] = State.OUTDATED
-    return Draft(texts, states)
+    return Draft(texts, states, hosts)
 
 
 def files_to_install(inventory: Inventory, nodes: Collection[str]) -> dict[str, str]:
@@ -113,7 +119,7 @@ def files_to_install(inventory: Inventory, nodes: Collection[str]) -> dict[str, 
         for node in node_configs.nodes_of(inventory)
         if node.name in installed and _asks_for_another_layout(inventory, node)
     }
-    draft = draft_of(inventory, renewed)
+    draft = draft_of(inventory, renewed, installing=True)
     draft.check_edits(nodes)
     return draft.changes
 
@@ -155,7 +161,7 @@ def generate_again(
         EditConflictError, SiteError, RefusedError, WriteError, OSError: the flake stays as it is.
     """
     directory = place_of(inventory)
-    draft = draft_of(inventory, installed or {}).without(untouched)
+    draft = draft_of(inventory, installed or {}, installing=bool(wiping)).without(untouched)
     if not was_rendered(directory) and (foreign := draft.having(State.EDITED)):
         raise WriteError(f"{directory / min(foreign)} is there already and was not rendered; move it away")
     notes = [] if replace_edits else draft.check_edits(building)
@@ -212,6 +218,8 @@ def _save(inventory: Inventory, draft: Draft, changes: Mapping[str, str]) -> lis
     """Write the changes and the records. First copy each file that is not as it was generated; return the copies."""
     directory = place_of(inventory)
     records = _records(inventory, {locate(path)[0] for path in draft.texts})
+    if draft.observed_hosts:
+        records[""].management_hosts = draft.observed_hosts
     copies = _copy_edited_files(directory, draft, changes, records)
     for path, text in _texts_to_record(inventory, draft, changes).items():
         folder, name = locate(path)

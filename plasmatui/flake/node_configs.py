@@ -7,6 +7,7 @@ Only data from the inventory is rendered. The site's own files are included if t
 from __future__ import annotations
 
 from collections.abc import Mapping
+from ipaddress import IPv4Address
 from pathlib import Path
 
 from plasmatui.flake.boot_network import with_recorded_network
@@ -15,6 +16,7 @@ from plasmatui.flake.deployed import INPUTS, PLANNED, Deployed, imports_of, look
 from plasmatui.flake.node_disks import installed_layout, name_of_layout, wanted_layout
 from plasmatui.flake.node_networks import networkd
 from plasmatui.flake.own_flake import FLEET
+from plasmatui.flake.records import read_record
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
 from plasmatui.inventory.disk_layouts import host_id, layout_of, misfit
@@ -26,12 +28,12 @@ from plasmatui.nix.disks.disks import LASTING
 from plasmatui.pxe.render.arguments import consoles
 from plasmatui.pxe.render.earlier import (
     DEFAULTS_LINE,
-    ISOLATION,
     SSH_UNLOCK,
     Kept,
     defaults_of,
     find_kept,
-    is_isolated,
+    openings_of,
+    site_defaults,
     static_address,
 )
 from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
@@ -64,6 +66,7 @@ def flake(
     kept: Kept | None = None,
     installed: Mapping[str, str] | None = None,
     new_place: Path | None = None,
+    observed_hosts: tuple[IPv4Address, ...] = (),
 ) -> dict[str, str]:
     """Return the flake's files by path. Without `kept`, they keep what those of the inventory's flake did.
 
@@ -71,6 +74,7 @@ def flake(
         installed: the `disko.nix` of nodes that are installed with it, whatever the deployed flake has; "" for the
             layout of the inventory.
         new_place: the directory of a flake that the inventory does not name yet.
+        observed_hosts: addresses of the management host that the flake has yet to record.
 
     Raises:
         SiteError: the nodes would lose the addresses that the built-in servers gave them.
@@ -90,8 +94,8 @@ def flake(
         "systems": _systems(inventory, nodes),
         "consoles": {profile: _image_consoles(inventory, profile) for profile in profiles},
     }
-    isolated = is_isolated(inventory, kept)
-    defaults = f"{DEFAULTS_LINE} {ISOLATION}\n" if isolated else ""
+    taken = " ".join(site_defaults(inventory, kept))
+    defaults = f"{DEFAULTS_LINE} {taken}\n" if taken else ""
     files = {
         "flake.nix": deployed.flake or fill(NIX, "flake.nix.j2", _TEMPLATES, inputs=INPUTS),
         FLEET: fill(NIX, "fleet.nix.j2", _TEMPLATES, header=marked),
@@ -99,7 +103,8 @@ def flake(
     }
     # A node that has left the inventory may come back with its disks as they are.
     layouts = dict(deployed.layouts)
-    openings = Openings(inventory, isolated=isolated)
+    recorded_hosts = read_record(directory).management_hosts if directory else ()
+    openings = openings_of(inventory, kept, recorded_hosts or observed_hosts)
     for node in nodes:
         mark = "" if node.name in installed else PLANNED
         own = installed_layout(node, installed.get(node.name, deployed.layouts.get(folders[node.name], "")))
@@ -268,10 +273,13 @@ def _service(inventory: Inventory, node: Node, name: str) -> dict[str, Value]:
 
 def _rules(inventory: Inventory, node: Node, openings: Openings) -> tuple[Quoted, ...]:
     """Return the nftables rules that open the node's services."""
-    services = [inventory.services[name] for name in _services(inventory, node)]
-    return tuple(Quoted(_rule(each)) for each in openings.of(services))
+    return tuple(Quoted(rule_text(each)) for each in openings.of(services_of(inventory, node)))
 
 
-def _rule(opening: Opening) -> str:
+def services_of(inventory: Inventory, node: Node) -> list[Service]:
+    return [inventory.services[name] for name in _services(inventory, node)]
+
+
+def rule_text(opening: Opening) -> str:
     sources, ports = (", ".join(map(str, each)) for each in (opening.sources, opening.ports))
     return f"ip saddr {{ {sources} }} {opening.protocol} dport {ports if opening.is_dns else f'{{ {ports} }}'} accept"

@@ -36,6 +36,7 @@ class Record(msgspec.Struct, omit_defaults=True):
         copies: of files that were replaced although they may have had edits, as paths from the inventory's folder.
         yields: the node's preferences yield to other modules. An edited configuration may no longer show that.
         smartctl: the node has had smartctl from its first configuration on.
+        management_hosts: the addresses from which the management host was seen to reach the stores.
     """
 
     network: BootNetwork | None = None
@@ -45,6 +46,7 @@ class Record(msgspec.Struct, omit_defaults=True):
     copies: list[str] = []
     yields: bool = False
     smartctl: bool = False
+    management_hosts: tuple[IPv4Address, ...] = ()
 
 
 def read_record(folder: Path, *, strict: bool = False) -> Record:

@@ -366,6 +366,7 @@ class RenderChoices:
     rpm_mirrors: str = ""
     firewall: str = ""
     management_hosts: tuple[IPv4Network, ...] = ()
+    ssh_addresses: str = ""
 
 
 @dataclass(frozen=True)

@@ -14,6 +14,8 @@ from plasmatui.base.files import write_atomic
 from plasmatui.certs.sshkeys import login_keys
 from plasmatui.flake.console_password import HASH_FILE, hash_password, read_password
 from plasmatui.flake.deployed import text_of, was_rendered
+from plasmatui.flake.firewall import Firewall
+from plasmatui.flake.firewall_warnings import missing_rule_warnings, offline_lockout_warnings
 from plasmatui.flake.generated import generate_again
 from plasmatui.flake.git import tell_git
 from plasmatui.flake.own_modules import FIRST_MODULE, write_first_module
@@ -103,7 +105,9 @@ def generate(files: Files, *, emergency_access: bool = False, new_password: bool
         with contextlib.suppress(OSError):
             tell_git(files.flake, [FIRST_MODULE])
         notes.append(f"Your own settings for all nodes go into {files.flake / FIRST_MODULE}.")
-    return [*notes, *map(str, kept)]
+    firewall = Firewall(inventory, files.flake)
+    warnings = (*offline_lockout_warnings(firewall), *missing_rule_warnings(firewall, inventory.nodes).values())
+    return [*notes, *map(str, kept), *(f"warning: {warning}" for warning in warnings)]
 
 
 def _write_console_password(files: Files, *, renew: bool = False) -> str:

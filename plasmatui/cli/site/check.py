@@ -34,6 +34,7 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
         return check_online(settings, only, dhcp_probe, as_json)
     if only or dhcp_probe is not None:
         raise click.UsageError("--only and --dhcp-probe need --online")
+    from plasmatui.flake.firewall_warnings import FIREWALL
     from plasmatui.flake.ignored_keys import KEYS
     from plasmatui.flake.own_modules import MODULES
     from plasmatui.inventory.report import check as check_file
@@ -42,7 +43,7 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
     from plasmatui.pxe.render.lint import RENDERABLE
     from plasmatui.watch.console.own_findings import read_own_findings
 
-    report = check_file(settings.inventory_path(), (KEYS, MODULES, HOST_KEYS, CONSOLE_PASSWORD, RENDERABLE))
+    report = check_file(settings.inventory_path(), (KEYS, MODULES, FIREWALL, HOST_KEYS, CONSOLE_PASSWORD, RENDERABLE))
     for problem in read_own_findings(report.path).problems:
         note(f"plasmatui: warning: {problem}")
     if as_json:

@@ -221,16 +221,23 @@ def _print(
 
 def _print_left_to_the_site(request: Request) -> None:
     from plasmatui.flake.deployed import look, replaced_flake
+    from plasmatui.flake.firewall import Firewall
+    from plasmatui.flake.firewall_warnings import missing_rule_warnings
+    from plasmatui.flake.generated import place_of
     from plasmatui.flake.node_configs import left_to_the_site, nodes_of
     from plasmatui.flake.node_disks import layout_notes
 
-    deployed = look(replaced_flake(request.inventory, request.kept) if request.kept else None)
+    flake = replaced_flake(request.inventory, request.kept) if request.kept else None
+    deployed = look(flake)
     for each in layout_notes(request.inventory, nodes_of(request.inventory), deployed):
         note(each)
     if needs := left_to_the_site(request.inventory, request.kept):
         note("The flake does not set up these services. Its modules/ or each node's local.nix must bring:")
         for each in needs:
             note(f"  {each}")
+    firewall = Firewall(request.inventory, flake or place_of(request.inventory))
+    for each in missing_rule_warnings(firewall, request.inventory.nodes).values():
+        note(each)
 
 
 def _json(

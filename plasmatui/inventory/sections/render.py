@@ -16,6 +16,7 @@ CHOICES: Final = {
     "service_modules": ("platform", "all"),
     "rpm_mirrors": ("apart", "merged"),
     "firewall": ("isolated", "open"),
+    "ssh_addresses": ("admitted", "ignored"),
 }
 
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
 from plasmatui.base.cards import Card, cards
+from plasmatui.base.routing import own_address_towards
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.pxe.iso import IsoError
@@ -59,16 +59,6 @@ def _cards_to_bmcs(inventory: Inventory, nodes: Iterable[str]) -> dict[str, Card
     by_address = {str(card.address.ip): Card(card.name, card.address) for card in others}
     bmcs = {node: inventory.bmcs[node] for node in nodes}
     return {
-        node: by_address.get(_own_address_towards(bmc.address)) if by_address and not bmc.jump else None
+        node: by_address.get(own_address_towards(bmc.address)) if by_address and not bmc.jump else None
         for node, bmc in bmcs.items()
     }
-
-
-def _own_address_towards(host: str) -> str:
-    """Ask the kernel's routes, which sends nothing to the host. Return "" if there is no route."""
-    try:
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-            probe.connect((host, 9))
-            return str(probe.getsockname()[0])
-    except (OSError, UnicodeError):
-        return ""

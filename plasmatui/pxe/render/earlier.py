@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Final
 
@@ -29,6 +30,9 @@ DEFAULTS_LINE: Final = "# plasmatui-defaults:"
 """Lists in a node's configuration which of these it has taken on. Its settings cannot show that: a new file has no
 static address either, as long as the node's address is not known. Isolation holds for a whole site, so the flake's
 `inventory.nix` lists it too."""
+
+SSH_ADDRESSES: Final = "ssh-addresses"
+"""In the `DEFAULTS_LINE` of `inventory.nix`: isolation admits each node's `ssh.address`."""
 
 _MODULE_FILE: Final = ("nixos", "pxe-server.nix")
 _DHCP_FILES: Final = ("etc/kea/kea-dhcp4.conf", "etc/dhcp/dhcpd.conf", "etc/dnsmasq.d/pxe.conf")
@@ -52,6 +56,7 @@ class Kept:
         dhcp_only, console_unlock: nodes without a static address, and without SSH in their initrd.
         without_sudo: nodes whose login has no right to use sudo.
         open_firewall: the site's nodes open all their ports to all networks, and so do those that are added.
+        without_ssh_addresses: isolation does not admit the nodes' `ssh.address`.
         flakes: the directories in which the flake that is replaced may be, the most likely first.
     """
 
@@ -63,6 +68,7 @@ class Kept:
     flakes: tuple[Path, ...] = ()
     without_sudo: frozenset[str] = frozenset()
     open_firewall: bool = False
+    without_ssh_addresses: bool = False
 
 
 @dataclass(frozen=True)
@@ -96,6 +102,7 @@ def find_kept(inventory: Inventory, directories: Collection[Path]) -> Kept:
     return Kept(
         flakes=tuple(filter(None, places)),
         open_firewall=not choices.firewall and _has_open_firewall(inventory, flakes),
+        without_ssh_addresses=not choices.ssh_addresses and _ignores_ssh_addresses(flakes),
         authoritative=not inventory.pxe.authoritative_given and any(map(_AUTHORITATIVE.search, dhcp)),
         script_file=not choices.boot_script and any(map(_serves_script_file, nginx)),
         modules=frozenset(() if choices.service_modules else modules & inventory.services.keys() - SERVICES.keys()),
@@ -143,6 +150,25 @@ def is_isolated(inventory: Inventory, kept: Kept) -> bool:
     return inventory.render.firewall != "open" and not kept.open_firewall
 
 
+def site_defaults(inventory: Inventory, kept: Kept) -> tuple[str, ...]:
+    """Same as `defaults_of`, for the flake's `inventory.nix`."""
+    if not is_isolated(inventory, kept):
+        return ()
+    if inventory.render.ssh_addresses == "ignored" or kept.without_ssh_addresses:
+        return (ISOLATION,)
+    return (ISOLATION, SSH_ADDRESSES)
+
+
+def openings_of(inventory: Inventory, kept: Kept, observed_hosts: Iterable[IPv4Address] = ()) -> Openings:
+    defaults = site_defaults(inventory, kept)
+    return Openings(
+        inventory,
+        isolated=ISOLATION in defaults,
+        observed_hosts=observed_hosts,
+        ssh_addresses=SSH_ADDRESSES in defaults,
+    )
+
+
 def notices(inventory: Inventory, site: Site, kept: Kept) -> Iterator[Notice]:
     """Yield what was kept, as far as the new default would have made a difference."""
     if kept.authoritative and site.dhcp in ("kea", "dhcpd", "dnsmasq"):
@@ -162,9 +188,12 @@ def flake_notices(inventory: Inventory, kept: Kept) -> Iterator[Notice]:
     if kept.without_sudo:
         old = f"{inventory.ssh.user} may not use sudo on {fold(kept.without_sudo)}"
         yield Notice(("flake",), old, "ssh.sudo", "true", "it may, which updates need")
-    if kept.open_firewall and _isolation_differs(inventory):
+    if kept.open_firewall and _openings_differ(inventory, kept):
         old = "the nodes open raft, gossip and their stores to all networks"
         yield Notice(("flake",), old, "render.firewall", "isolated", "only the cluster and its management hosts get in")
+    if kept.without_ssh_addresses and is_isolated(inventory, kept) and _openings_differ(inventory, kept):
+        old = "the firewall blocks members that connect from their ssh.address"
+        yield Notice(("flake",), old, "render.ssh_addresses", "admitted", "they reach each other there")
     nodes = inventory.nodes.values()
     if asking := [node.name for node in nodes if node.name in kept.dhcp_only and own_address(inventory, node)]:
         old = f"the address of {fold(asking)} comes only by DHCP"
@@ -201,10 +230,16 @@ def _has_open_firewall(inventory: Inventory, flakes: Collection[Path]) -> bool:
     return bool(texts) and list(_lacking(ISOLATION, texts)) == texts
 
 
-def _isolation_differs(inventory: Inventory) -> bool:
+def _ignores_ssh_addresses(flakes: Collection[Path]) -> bool:
+    texts = _texts(flakes, "flake", "inventory.nix")
+    return any(has_default(ISOLATION, text) for text in _lacking(SSH_ADDRESSES, texts))
+
+
+def _openings_differ(inventory: Inventory, kept: Kept) -> bool:
+    """Whether a new flake would get other firewall rules."""
     names = {name for node in inventory.nodes for name in inventory.profile_of(node).services}
     services = [service for name, service in inventory.services.items() if name in names]
-    return Openings(inventory, isolated=True).of(services) != Openings(inventory, isolated=False).of(services)
+    return Openings(inventory, isolated=True).of(services) != openings_of(inventory, kept).of(services)
 
 
 def _serves_script_file(text: str) -> bool:
@@ -213,4 +248,8 @@ def _serves_script_file(text: str) -> bool:
 
 def _lacking(default: str, texts: Iterable[str]) -> Iterator[str]:
     """Yield the configurations that have not taken on a default."""
-    return (text for text in texts if default not in text.partition(DEFAULTS_LINE)[2].partition("\n")[0].split())
+    return (text for text in texts if not has_default(default, text))
+
+
+def has_default(default: str, text: str) -> bool:
+    return default in text.partition(DEFAULTS_LINE)[2].partition("\n")[0].split()

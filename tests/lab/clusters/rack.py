@@ -330,9 +330,14 @@ class Operator:
     def json(self, words: str):
         return json.loads(self(f"{words} --json").out)
 
-    def change(self, **inventory: object) -> None:
+    def write(self, **inventory: object) -> None:
+        """Replace sections of the inventory. Each gets its own line, so that plasmatui can add others."""
         self._inventory |= inventory
-        self._file.write_text(json.dumps(self._inventory))
+        sections = (f"{key}: {json.dumps(value)}\n" for key, value in self._inventory.items() if value is not None)
+        self._file.write_text("".join(sections))
+
+    def change(self, **inventory: object) -> None:
+        self.write(**inventory)
         self.ok("engine start")
         self.ok("engine reload")
 

@@ -97,7 +97,7 @@ def test_a_bmc_gets_the_address_of_the_card_that_leads_to_it(site, monkeypatch) 
     cards = Card("lan0", IPv4Interface("10.1.1.2/24")), Card("bmc0", IPv4Interface("198.51.100.2/24"))
     monkeypatch.setattr(location, "cards", lambda: cards)
     for own, host in (("198.51.100.2", "198.51.100.2"), ("10.1.1.2", "192.0.2.2"), ("", "192.0.2.2")):
-        monkeypatch.setattr(location, "_own_address_towards", lambda _, own=own: own)
+        monkeypatch.setattr(location, "own_address_towards", lambda _, own=own: own)
         assert location.iso_urls(site(), ["node01"]) == {"node01": f"http://{host}:8080/boot/iso/node01.iso"}
 
 
@@ -183,7 +183,7 @@ POWER = "power: {status: [a], 'on': [b], 'off': [c]%s}, bmc: 198"
 @pytest.fixture
 def two_cards(monkeypatch):
     monkeypatch.setattr(location, "cards", lambda: (Card("lan0", IPv4Interface("10.1.1.2/24")), BMC_CARD))
-    monkeypatch.setattr(location, "_own_address_towards", lambda _: str(BMC_CARD.address.ip))
+    monkeypatch.setattr(location, "own_address_towards", lambda _: str(BMC_CARD.address.ip))
 
 
 @pytest.mark.parametrize(

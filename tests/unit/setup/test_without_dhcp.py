@@ -19,7 +19,7 @@ def redfish_rack(host, monkeypatch):
     host.bmcs = tuple(Found(f"198.51.100.{number}", True, RedfishService(""), 443) for number in (51, 52))
     monkeypatch.setattr(build, "find_parts", lambda *_: None)
     monkeypatch.setattr(location, "cards", lambda: CARDS)
-    monkeypatch.setattr(location, "_own_address_towards", lambda _: "198.51.100.2")
+    monkeypatch.setattr(location, "own_address_towards", lambda _: "198.51.100.2")
 
 
 def test_a_person_who_may_not_answer_dhcp_gives_the_addresses(host):
