@@ -121,6 +121,10 @@ class Context(Struct, eq=False):
         """Return the role of this client."""
         return self.store.welcome.role if self.store.welcome is not None else Role.ADMIN
 
+    def forget_next_step(self) -> None:
+        """Keep the warnings of a next step out of later dialogs."""
+        self.meant, self.doubt, self.open_recipe = frozenset(), "", None
+
     def disabled(self, action: Action) -> str:
         """Return why an action is unavailable now, "" if it is available."""
         if not self.role.covers(action.role):

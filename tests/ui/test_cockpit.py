@@ -263,6 +263,16 @@ async def test_the_one_node_that_failed_of_forty_is_found_and_retried_by_the_key
         assert [(each.nodes, each.retry) for each in world.of(wire.PlanOrder)] == [(("node172",), True)]
 
 
+async def test_step_for_leftover_processes_keeps_its_override_and_leaves_no_warning_behind(cockpit, handed) -> None:
+    row = NodeRecord("node001", OperationState.FAILED, error="run-left-processes")
+    async with cockpit(fleet(12), grid=True) as ui:
+        ui.world.push(failed=(FailedOperation(7, "reboot", "reboot", NOW, (row,), runs_command=True),))
+        await ui.settle(lambda: "F check, then reboot" in footer(ui))
+        await ui.press("F")
+        await ui.settle(lambda: handed == ["reboot node001 --override busy"])
+        assert ui.main.context.doubt == ""
+
+
 async def test_what_happened_while_the_screen_was_closed_is_said(cockpit, tmp_path: Path) -> None:
     world = fleet(12)
     done = (NodeRecord("node004", OperationState.DONE),)

@@ -144,6 +144,7 @@ class CommandLine:
             if yes:
                 self._main.app.push_screen(CommandDialog(call.words))
 
+        self._context.forget_next_step()
         if self._context.store.past is not None:
             raise ValueError(not_of_the_past(self._context.store.past))
         if call.needs_question and not self._context.read_only:

@@ -40,8 +40,7 @@ class OperationActions:
     def start(self, outcome: wire.StartOrder | wire.RetryOperation | wire.PendingPlan | None) -> None:
         """Start the order that a dialog returned. It returns None if it was cancelled, and its plan if that goes on in
         the background."""
-        self._main.context.meant, self._main.context.doubt = frozenset(), ""
-        self._main.context.open_recipe = None
+        self._main.context.forget_next_step()
         if isinstance(outcome, wire.PendingPlan):
             self.plans.left_dialog(outcome)
         elif outcome is not None:
