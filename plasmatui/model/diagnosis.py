@@ -94,7 +94,7 @@ class Evidence:
     Attributes:
         has_bmc: it has a BMC, and that answers.
         is_vouched_for: a raft group or a workload's cluster says that it works.
-        console_is_in_use: a person has the right to type on its console.
+        console_is_in_use: a person has recently typed on its console.
         default_is_broken: it runs another generation than its default, which was seen not to boot.
         lacks_voters: it runs, in a raft group that has no majority.
         is_left_cordoned: an operation has left it out of service, and no person has drained it.

@@ -169,7 +169,7 @@ def evidence_of(
         boot=Boot.STOPPED if read.boot_has_stopped else _boot(state, now),
         boot_may_go_on=state.stage is not None and state.stage.may_go_on,
         installer=Installer.OF_HOSTER if read.shows_other_host_key else _installer(state, read, now),
-        console_is_in_use=state.console.pen is not None,
+        console_is_in_use=state.console.typist is not None,
         may_write_firmware=state.may_write_firmware,
         keeps_restarting=state.finding(KEEPS_RESTARTING) is not None,
         waits_for_passphrase=state.signs.passphrase is not None,

@@ -1,7 +1,7 @@
 """The reasons against an effect on a node. The diagnosis says what is wrong; this says what must not be done now.
 
 Each reason guards every path. A proposed command becomes work by hand (`report/next_steps.py`), a person's plan names
-the reason, and a step that an operation decides by itself holds (`operations/runner/hazard_check.py`).
+the reason, and an operation holds for one that its plan did not name (`operations/runner/hazard_check.py`).
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -18,6 +18,7 @@ from plasmatui.model.health import GENERATION_DRIFT, STORAGE_NOT_MOUNTED
 from plasmatui.model.node import NodeState
 from plasmatui.model.repairs import AFTER_COMMAND, CONSOLE, DOWN, MISSING_STORAGE, OTHER_WORK, STOPPED_SERVICE, TOGETHER
 from plasmatui.model.step import Effect
+from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import Power
 
 
@@ -68,11 +69,18 @@ _RULES: Final = {
 
 @dataclass(frozen=True)
 class Hazard:
-    """`text`: whole sentences that name the node. `is_acute`: no plan has accepted it, whatever its kind."""
+    """One reason against an effect.
+
+    Attributes:
+        text: whole sentences that name the node.
+        is_acute: no plan has accepted it, whatever its kind.
+        keeps_off: it is a reason to leave a machine powered off.
+    """
 
     kind: HazardKind
     text: str
     is_acute: bool = False
+    keeps_off: bool = False
 
     @property
     def recipe(self) -> Recipe:
@@ -91,21 +99,21 @@ def hazards_of(
     blockers: Iterable[Blocker] = (),
     is_silent: bool = False,
     have_others_fallen_silent: bool = False,
+    decides_power: bool = False,
 ) -> tuple[Hazard, ...]:
     """Return all reasons against any of these effects on a node.
 
     Args:
         failed: the failed operations that nobody has dealt with.
         blockers, is_silent, have_others_fallen_silent: fresh readings of the node and its neighbours, if any.
+        decides_power: an operation would power the machine on by its own decision. Only AC loss allows that.
     """
     own_failures = [each for each in failed if each.row_of(state.name) is not None]
     found = [*_of_people(state, own_failures), *_of_storage(state), *_of_command(state, own_failures, is_silent)]
     if state.signs.outage or have_others_fallen_silent:
         text = f"Other nodes fell silent together with {state.name}, so it may be running."
         found.append(Hazard(HazardKind.SHARED_OUTAGE, text))
-    if state.why_off is not None and state.why_off.is_dangerous:
-        text = f"It may be unsafe to switch {state.name} on. {state.why_off.sentence()}"
-        found.append(Hazard(HazardKind.UNSAFE_TO_START, text))
+    found += _of_power(state, decides_power=decides_power)
     if work := " ".join(each.sentence() for each in blockers):
         fact = "was busy, and has not answered since" if is_silent else "is busy"
         found.append(Hazard(HazardKind.BUSY, f"{state.name} {fact}. {work}"))
@@ -114,8 +122,8 @@ def hazards_of(
 
 def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Iterator[Hazard]:
     node = state.name
-    if (pen := state.console.pen) is not None:
-        yield Hazard(HazardKind.CONSOLE_IN_USE, f"{pen.user} is typing on the console of {node}.")
+    if (typist := state.console.typist) is not None:
+        yield Hazard(HazardKind.CONSOLE_IN_USE, f"{typist.user} is typing on the console of {node}.")
     is_off = state.expected in (Expected.OFF, Expected.DRAINED) and state.power.value is Power.OFF
     if state.holds_system and (is_off or state.expected is Expected.RESCUE):
         acts = {Expected.OFF: f"switched {node} off", Expected.DRAINED: f"drained {node}, and it is off"}
@@ -140,6 +148,16 @@ def _leaves_drain_wanted(state: NodeState, failure: FailedOperation) -> bool:
     if state.expected is Expected.DRAINED:
         return failure.kind != "undrain"
     return failure.kind == "drain"
+
+
+def _of_power(state: NodeState, *, decides_power: bool) -> Iterator[Hazard]:
+    why_off = state.why_off or WhyOff()
+    if why_off.is_dangerous:
+        text = f"It may be unsafe to switch {state.name} on. {why_off.sentence()}"
+        yield Hazard(HazardKind.UNSAFE_TO_START, text, keeps_off=True)
+    elif decides_power and state.power.value is Power.OFF and not why_off.has_only_lost_mains:
+        text = f"{state.name} may have been powered off on purpose. {why_off.sentence()}"
+        yield Hazard(HazardKind.TAKEN_OUT, text, keeps_off=True)
 
 
 def _of_storage(state: NodeState) -> Iterator[Hazard]:

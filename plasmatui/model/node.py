@@ -11,6 +11,7 @@ from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.node_entry import Node as Node
 from plasmatui.model.parts import Part
 from plasmatui.model.step import Effect
+from plasmatui.model.typist import Typist
 from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import INSTALLED, BmcStatus, ConsoleStatus, Health, Lifecycle, Power, Severity, Stage
@@ -74,6 +75,7 @@ class ConsoleState(msgspec.Struct, frozen=True):
         start: offset of the oldest stored byte.
         recording: False if the recording failed (full disk); `message` says why.
         readers: clients that read it now. pen: the one that may type.
+        typist: its user, if they have typed recently.
     """
 
     status: ConsoleStatus = ConsoleStatus.CLOSED
@@ -86,6 +88,7 @@ class ConsoleState(msgspec.Struct, frozen=True):
     pen: PenHolder | None = None
     end: int = 0
     start: int = 0
+    typist: Typist | None = None
 
 
 class Finding(msgspec.Struct, frozen=True):

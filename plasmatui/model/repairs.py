@@ -109,7 +109,9 @@ TREATMENTS: Final = {
     ),
     Cause.SHUT_DOWN: Treatment("NODE was shut down cleanly.", _ASK, DOWN, POWER_ON, repairs=(Repair.POWER_ON,)),
     Cause.FIRMWARE_SETUP: Treatment("NODE shows its firmware's set-up.", _ASK, DOWN, BOOT_DISK, needs_bmc=True),
-    Cause.CONSOLE_IN_USE: Treatment("Somebody types on the console of NODE.", "Let them finish.", CONSOLE, RECOVER),
+    Cause.CONSOLE_IN_USE: Treatment(
+        "Someone is typing on the console of NODE.", "Unless that is you, let them finish.", CONSOLE, RECOVER
+    ),
     Cause.INSTALLER: Treatment(
         "NODE runs an installer instead of the system on its disk.",
         f"{_ASK} If not, check that its disk is there.",

@@ -82,6 +82,11 @@ class Kind:
     revives: bool = False
     decides: bool = False
 
+    @property
+    def is_rollout(self) -> bool:
+        """Whether it changes or reboots running systems in turn, so that a node may be reached long after its plan."""
+        return self.on_system and self.waves is not None
+
 
 KINDS: dict[type, Kind] = {}
 """How each order is run, once its module is imported: see `operations/kinds.py`."""

@@ -18,6 +18,7 @@ from plasmatui.model import wire
 from plasmatui.model.event import ConsoleChanged
 from plasmatui.model.node import ConsoleState, PenHolder
 from plasmatui.model.operation import NOWHERE, Origin
+from plasmatui.model.typist import TYPING_TIMEOUT, Typist
 from plasmatui.model.words import ConsoleStatus
 
 LINGER = 600.0
@@ -28,6 +29,9 @@ COALESCE = 0.015
 
 TALLY = 60.0
 """Seconds between two audit entries while a client keeps writing."""
+
+KEYSTROKE_INTERVAL = 1.0
+"""Seconds between two updates of a typist's time, since each one goes to all clients."""
 
 MAX_HISTORY = 4 * 1024 * 1024
 """Most bytes of a recording in one answer."""
@@ -40,6 +44,8 @@ class _Line:
     keeper: ConsoleState = field(default_factory=ConsoleState)  # state reported by the keeper
     readers: dict[int, ConsoleSink] = field(default_factory=dict)
     pen: PenHolder | None = None
+    typist: Typist | None = None
+    typing_timer: asyncio.TimerHandle | None = None
     origin: Origin = NOWHERE  # origin of the client with write permission
     written: int = 0  # bytes it wrote that are not in the audit log yet
     tally: asyncio.TimerHandle | None = None
@@ -109,7 +115,7 @@ class ConsoleHub:
                 handle.cancel()
         for name, line in self._lines.items():
             self._audit_written(name, line)
-            for timer in (line.sender, line.tally):
+            for timer in (line.sender, line.tally, line.typing_timer):
                 if timer is not None:
                     timer.cancel()
         await self._recorder.close()
@@ -272,7 +278,7 @@ class ConsoleHub:
             self._store.audit(client.user, node, "took the console to write on it", origin=client.origin)
         line.pen = PenHolder(client.number, client.user, client.terminal, time.time())
         line.origin = client.origin
-        self._publish(node)
+        self._end_typing(node, line)
         return self.state(node)
 
     def stop_typing(self, node: str, client: int) -> ConsoleState:
@@ -281,20 +287,22 @@ class ConsoleHub:
         if line.pen is not None and line.pen.client == client:
             self._audit_written(node, line)
             line.pen = None
-            self._publish(node)
+            self._end_typing(node, line)
         return self.state(node)
 
     def write(self, node: str, client: int, data: bytes) -> None:
         """Send bytes to the machine. They are never logged, because they may be a password."""
         line = self._typed_by(node, client)
+        self._note_keystroke(node, line)
         self._keeper().write(node, data)
         line.written += len(data)
         if line.tally is None:
             line.tally = asyncio.get_running_loop().call_later(TALLY, self._audit_written, node, line)
 
     def send_break(self, node: str, client: ClientId) -> None:
-        self._typed_by(node, client.number)
+        line = self._typed_by(node, client.number)
         self._keeper().send_break(node)
+        self._note_keystroke(node, line)
         self._store.audit(client.user, node, "sent a serial break", origin=client.origin)
 
     async def reopen(self, node: str, client: ClientId, *, takeover: bool) -> ConsoleState:
@@ -318,6 +326,7 @@ class ConsoleHub:
             recording=node in self._wanted and not problem,
             readers=len(line.readers),
             pen=line.pen,
+            typist=line.typist,
             end=recording.end,
             start=recording.start,
         )
@@ -340,6 +349,23 @@ class ConsoleHub:
             raise ProblemError("pen-held", f"{line.pen.user} ({line.pen.terminal}) is typing on {node}")
         return line
 
+    def _note_keystroke(self, node: str, line: _Line) -> None:
+        assert line.pen is not None
+        now = time.time()
+        if line.typist is not None and abs(now - line.typist.typed_at) < KEYSTROKE_INTERVAL:
+            return
+        line.typist = Typist(line.pen.user, line.origin.login or "", now)
+        if line.typing_timer is not None:
+            line.typing_timer.cancel()
+        line.typing_timer = asyncio.get_running_loop().call_later(TYPING_TIMEOUT, self._end_typing, node, line)
+        self._publish(node)
+
+    def _end_typing(self, node: str, line: _Line) -> None:
+        if line.typing_timer is not None:
+            line.typing_timer.cancel()
+        line.typist = line.typing_timer = None
+        self._publish(node)
+
     def _keeper(self) -> Keeper:
         assert self.keeper is not None, "started before clients are served"
         return self.keeper
@@ -347,8 +373,9 @@ class ConsoleHub:
     def _forget(self, name: str) -> None:
         line = self._lines.pop(name)
         self._audit_written(name, line)
-        if line.sender is not None:
-            line.sender.cancel()
+        for timer in (line.sender, line.typing_timer):
+            if timer is not None:
+                timer.cancel()
 
     def _publish(self, node: str) -> None:
         self._store.tell(node, "console", ConsoleChanged(self.state(node)))

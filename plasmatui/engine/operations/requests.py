@@ -130,7 +130,16 @@ class OperationRequests:
             moved = await self._files.move() if writes else []
             async with _refusing_conflicts(*moved):
                 plan = await self._runner.plan(
-                    order, nodes, body.pace, body.choice, shown, retry=body.retry, output=output, read_only=read_only
+                    order,
+                    nodes,
+                    body.pace,
+                    body.choice,
+                    shown,
+                    retry=body.retry,
+                    output=output,
+                    read_only=read_only,
+                    by=session.id.user,
+                    origin=session.id.origin,
                 )
             files = (*moved, *await self._files.warnings(nodes))
             return msgspec.structs.replace(plan, notes=(*files, *plan.notes), files=files)
@@ -198,7 +207,9 @@ class OperationRequests:
         if not differences:
             return None
         progress = None if body.unattended else lambda _: None
-        plan = await self._runner.plan(order, nodes, pace, progress=progress, retry=bool(failed))
+        plan = await self._runner.plan(
+            order, nodes, pace, progress=progress, retry=bool(failed), by=session.id.user, origin=session.id.origin
+        )
         result = f"refused: the plan has changed: {'; '.join(differences)}"
         self._store.audit(session.id.user, "", plan.cli, result, origin=session.id.origin)
         return wire.PlanChanged(self._marks.with_locks(plan, session, to_start=False), differences)

@@ -129,5 +129,5 @@ class PastRequests:
 
 
 def _consoled(state: NodeState) -> NodeState:
-    """Set a console's readers and recording offsets to 0, since their changes are not stored."""
-    return replace(state, console=replace(state.console, readers=0, start=0, end=0))
+    """Clear a console's readers, typist and recording offsets, since their changes are not stored."""
+    return replace(state, console=replace(state.console, readers=0, start=0, end=0, typist=None))

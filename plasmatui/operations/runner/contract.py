@@ -205,11 +205,14 @@ class Contract:
             protocol=site.identities.protocol(node) if bmc else "",
             running=running_of(site.state(node)) if self._kind.on_system else "",
             lock=UNLOCKED if (lock := _lock_of(site.state(node))) is None else _digest((lock.uid, lock.since)),
-            hazards=self._hazards(node) if self._kind.decides else None,
+            hazards=self._hazards(node) if self._kind.decides or self._kind.is_rollout else None,
         )
 
     def _hazards(self, node: str) -> tuple[str, ...]:
-        return tuple(each.kind.value for each in hazards_of(tuple(Effect), self._site.state(node), self._site.failed()))
+        hazards = hazards_of(
+            tuple(Effect), self._site.state(node), self._site.failed(), decides_power=self._kind.decides
+        )
+        return tuple(each.kind.value for each in hazards)
 
     def differences(self, node: str, confirmed: Basis, system: str = "") -> tuple[str, ...]:
         """Return in words how the node differs from what was confirmed. What is unknown on either side is no
@@ -231,7 +234,10 @@ class Contract:
     def completed(self, node: str, confirmed: Basis) -> Basis:
         """Return a confirmed basis with its unknown parts as they are now. The last reading of its system may be
         old, so that stays unknown."""
-        return msgspec.structs.replace(self.basis(node), **{"running": ""} | msgspec.to_builtins(confirmed))
+        now = msgspec.structs.replace(self.basis(node), running="")
+        if self._kind.is_rollout:
+            now = msgspec.structs.replace(now, hazards=None)
+        return msgspec.structs.replace(now, **msgspec.to_builtins(confirmed))
 
     def service(self, node: str) -> ServiceHistory:
         """Return what decides whether a retry keeps steps of the node."""

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from functools import partial
 from typing import Final, Protocol
 
 from msgspec.structs import replace
@@ -12,14 +14,17 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.model.busy import Blocker
 from plasmatui.model.command import CommandError
-from plasmatui.model.evidence import accepts_login
+from plasmatui.model.evidence import accepts_login, unless_future
 from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
 from plasmatui.model.operation import NodePlan, NodeRecord, Step
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Phase
+from plasmatui.model.typist import TYPING_TIMEOUT
+from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import Kind
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.down import is_seen_down
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.history import History
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.turn_check import CONTINUE
 from plasmatui.remote.answers import until_answered
@@ -35,22 +40,58 @@ CONVERGENCE: Final = 60.0
 """Seconds for which a reason must stay away before a held step goes on. After an outage, spanning tree may block the
 node's own port for 50 s longer than those of its neighbours (IEEE 802.1D)."""
 
-_END_BY_THEMSELVES: Final = (HazardKind.BUSY, HazardKind.SHARED_OUTAGE)
-"""A person who leaves a console may have left a program running there, so that end releases nothing."""
+RECENT: Final = 10.0
+"""Seconds for which a reading of a node needs no repetition."""
+
+_END_BY_THEMSELVES: Final = (HazardKind.BUSY, HazardKind.SHARED_OUTAGE, HazardKind.CONSOLE_IN_USE)
+
+_OF_CHANGED_SYSTEM: Final = (HazardKind.STAGED_SYSTEM, HazardKind.TESTED_SYSTEM)
+"""If one of these arises after the plan of a rollout, `TurnCheck` has already asked about the changed system."""
+
+_SWITCHES_POWER: Final = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
 
 
-async def blockers_of(node: str, site: Site) -> tuple[Blocker, ...] | None:
-    """Ask a node whether it is busy. Return None if it cannot be asked: such a node may need its restart most."""
+async def blockers_of(
+    node: str, site: Site, on_failure: Callable[[str], None] = lambda _: None
+) -> tuple[Blocker, ...] | None:
+    """Ask a node whether it is busy. Return None if it cannot be asked: such a node may need its restart most.
+
+    Args:
+        on_failure: is called with the reason if a node with a system cannot be asked.
+    """
     from plasmatui.remote.busy import read_blockers
 
     state = site.state(node)
-    if not state.holds_system or not accepts_login(state):
+    if not state.holds_system:
+        return None
+    if not accepts_login(state):
+        on_failure("it does not accept a login")
         return None
     try:
         async with asyncio.timeout(READ_TIMEOUT):
             return await until_answered(lambda: read_blockers(site.hosts().system(node), READ_TIMEOUT))
-    except (CommandError, TimeoutError):
-        return None
+    except CommandError as error:
+        on_failure(error.message)
+    except TimeoutError:
+        on_failure(f"it did not answer within {READ_TIMEOUT:.0f} s")
+    return None
+
+
+async def _read_again(node: str, site: Site) -> None:
+    """Let monitoring read a node's storage and units. If that takes too long, its last reading stands."""
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(READ_TIMEOUT):
+            await site.monitoring.read_system(node)
+
+
+def _usual_effects(steps: Collection[Step]) -> set[Effect]:
+    return {step.effect for step in steps if not step.on_failure}
+
+
+def _needs_idle_node(step: Step) -> bool:
+    """A user's command may run the package manager, so it waits like a reboot, even if none follows."""
+    is_command = step.phase is Phase.RUN and step.effect is Effect.INTERRUPTS
+    return is_command or (step.effect is Effect.STOPS_MACHINE and step.case is None)
 
 
 async def with_hazards(plans: Sequence[NodePlan], kind: Kind, site: Site) -> tuple[NodePlan, ...]:
@@ -59,9 +100,11 @@ async def with_hazards(plans: Sequence[NodePlan], kind: Kind, site: Site) -> tup
 
 
 async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
-    effects = {step.effect for step in plan.steps if not step.on_failure}
+    effects = _usual_effects(plan.steps)
     if plan.skipped or plan.consequences.unchanged or not any(effect.changes for effect in effects):
         return plan
+    if kind.is_rollout and not site.state(plan.node).operation:
+        await _read_again(plan.node, site)  # or an old hazard would look new at the node's turn
     waits = Effect.STOPS_MACHINE in effects and not kind.urgent
     blockers = (await blockers_of(plan.node, site) if waits else None) or ()
     hazards = hazards_of(effects, site.state(plan.node), site.failed(), blockers=blockers)
@@ -80,6 +123,7 @@ class HeldWork(Protocol):
     node: str
     site: Site
     record: NodeRecord
+    history: History
 
     @property
     def is_cancelled(self) -> bool: ...
@@ -92,24 +136,72 @@ class HeldWork(Protocol):
 
     def say_waiting(self, text: str) -> None: ...
 
+    def log(self, text: str, *, own: bool) -> None: ...
+
     async def ask(self, question: str, answers: Mapping[str, str], *, undisturbed: bool) -> str: ...
 
     def answer(self, answer: str) -> bool: ...
 
 
 class HazardCheck:
-    """Holds the steps of one node. A step that a person has confirmed waits only for a busy node. One that the
-    operation decides by itself holds for every reason that the plan has not named."""
+    """Holds the steps of one node. The turn of a node in a rollout, and a step that the operation decides by itself,
+    hold for every reason that the plan has not named. Any other step waits only for a busy node."""
 
     def __init__(self, work: HeldWork, context: OperationContext) -> None:
         self._work = work
         self._context = context
         self._accepted: set[HazardKind] = {HazardKind.BUSY} if HazardKind.BUSY in context.overridden else set()
         self._blockers: tuple[Blocker, ...] = ()
+        self._why_unasked = ""
+        self._begun = time.monotonic()
 
     @property
     def ignores_busy_node(self) -> bool:
         return HazardKind.BUSY in self._accepted
+
+    async def at_turn(self, steps: Collection[Step]) -> bool:
+        """Hold an untouched node of a rollout for the reasons that its plan did not name. Return whether it was held.
+
+        This comes before the cordon, after which a stopped service looks like our own doing.
+
+        Raises: as `before`.
+        """
+        work = self._work
+        effects = _usual_effects(steps)
+        is_outdated = time.monotonic() - self._begun > RECENT
+        if is_outdated or self._of_untouched(effects):
+            await _read_again(work.node, work.site)
+        self._skip_if_storage_is_lost(effects)
+
+        async def unnamed() -> list[Hazard]:
+            if (named := self._named()) is None:
+                return []
+            accepted = {*named, *self._accepted, *_OF_CHANGED_SYSTEM}
+            return [each for each in self._of_untouched(effects) if each.kind not in accepted]
+
+        hazards = await unnamed()
+        if hazards:
+            await self._hold(f"{_text(hazards)} The plan did not mention this", hazards, unnamed)
+        return bool(hazards)
+
+    def _of_untouched(self, effects: Collection[Effect]) -> tuple[Hazard, ...]:
+        site = self._work.site
+        return hazards_of(effects, site.state(self._work.node), site.failed())
+
+    def _skip_if_storage_is_lost(self, effects: Collection[Effect]) -> None:
+        """Nobody reads the plan of a nightly rollout, so it has not accepted this. A retry names no node either."""
+        node, context = self._work.node, self._context
+        is_named_alone = len(context.peers) == 1 and not context.again
+        lost = [each for each in self._of_untouched(effects) if each.kind is HazardKind.LOST_STORAGE]
+        if lost and context.unattended and not is_named_alone:
+            context.turns.spare(node)
+            text = f"{_text(lost)} It was skipped. To include it anyway, run the command for {node} alone"
+            raise NodeFailedError("refused", text)
+
+    def _named(self) -> tuple[str, ...] | None:
+        """Return the kinds of the reasons that the plan has named. None if it has not recorded them."""
+        basis = self._work.record.basis
+        return None if basis is None else basis.hazards
 
     async def before(self, step: Step, ahead: Collection[Step], *, is_untouched: bool) -> None:
         """Return when nothing speaks against a step, or a person has accepted what does.
@@ -123,17 +215,17 @@ class HazardCheck:
             NodeLeftError: the operation was cancelled.
         """
         work = self._work
-        will_stop = any(each.effect is Effect.STOPS_MACHINE and each.case is None for each in ahead)
-        effects = (
-            {step.effect, Effect.STOPS_MACHINE} if is_untouched and step.disruptive and will_stop else {step.effect}
-        )
+        effects = {step.effect}
+        if is_untouched and step.disruptive and any(map(_needs_idle_node, ahead)):
+            effects.add(Effect.STOPS_MACHINE)
+        against = partial(self._against, step, effects, is_untouched=is_untouched)
         begin = time.monotonic()
         try:
-            while hazards := await self._against(step, effects, is_untouched=is_untouched):
+            while hazards := await against():
                 left = BUSY_TIMEOUT - (time.monotonic() - begin)
                 if left <= 0 or any(each.kind is not HazardKind.BUSY for each in hazards):
                     work.say_waiting("")
-                    await self._hold(step, effects, hazards, is_untouched=is_untouched)
+                    await self._hold(f'{_text(hazards)} The next step is "{step.text}"', hazards, against)
                     continue
                 if work.is_cancelled:
                     raise self._refusal(hazards) if work.committed else NodeLeftError(work.left)
@@ -168,32 +260,57 @@ class HazardCheck:
             blockers=self._blockers if stops else (),
             is_silent=is_silent,
             have_others_fallen_silent=is_cut_off,
+            decides_power=is_own_decision and step.effect in _SWITCHES_POWER and not self._was_interrupted(step),
         )
         open_ = (each for each in found if each.kind not in self._accepted)
         if not is_own_decision:
             return tuple(each for each in open_ if each.kind is HazardKind.BUSY)
         return tuple(each for each in open_ if self._holds_own_decision(each, is_untouched=is_untouched))
 
+    def _was_interrupted(self, step: Step) -> bool:
+        """An earlier engine may have ended between the "off" and the "on" of this step's restart."""
+        earlier = self._work.history.before(step.id)
+        return earlier is not None and earlier.result in (None, StepResult.UNCERTAIN)
+
     async def _read_blockers(self) -> bool:
         """Return whether the node has answered. Its last answer stands until it is seen to be down, since an upgrade
         may restart sshd or the network."""
         node, site = self._work.node, self._work.site
-        answer = await blockers_of(node, site)
+        answer = await blockers_of(node, site, self._log_unasked)
         if answer is not None:
             self._blockers = answer
         elif self._blockers and await is_seen_down(node, site):
             self._blockers = ()
         return answer is not None
 
+    def _log_unasked(self, why: str) -> None:
+        if why != self._why_unasked:
+            self._why_unasked = why
+            self._work.log(f"Could not check whether {self._work.node} is busy: {why}", own=False)
+
     def _holds_own_decision(self, hazard: Hazard, *, is_untouched: bool) -> bool:
-        """Only the plans of operations that choose their steps record the reasons that they have named."""
-        basis = self._work.record.basis
-        named = None if basis is None else basis.hazards
-        if hazard.kind is HazardKind.UNSAFE_TO_START:  # it is never the operation's own doing
-            return hazard.kind not in (named or ())
+        named = self._named() if self._context.decides else None
+        if hazard.keeps_off:  # a plan speaks only of the outage that it saw
+            return hazard.kind not in (named or ()) or self._last_restart() is not None
+        if hazard.kind is HazardKind.CONSOLE_IN_USE:  # our restart has ended whatever was typed before it
+            return self._last_keystroke() >= unless_future(self._last_restart() or 0.0, time.time())
         if hazard.is_lasting:
             return is_untouched and named is not None and hazard.kind not in named
         return True
+
+    def _last_restart(self) -> float | None:
+        """Return the Unix seconds at which this operation last restarted the machine or powered it on."""
+        steps = (step for step in self._work.record.steps if step.effect in _SWITCHES_POWER)
+        return max((step.begin for step in steps if step.result is StepResult.DONE), default=None)
+
+    def _last_keystroke(self) -> float:
+        typist = self._work.site.state(self._work.node).console.typist
+        return 0.0 if typist is None else typist.typed_at
+
+    def _may_run_typed_command(self, typed_at: float) -> bool:
+        """A person who has left a console may have started a long repair there."""
+        is_recent = abs(time.time() - typed_at) < TYPING_TIMEOUT
+        return bool(typed_at) and (is_recent or self._work.site.state(self._work.node).signs.console_moves)
 
     async def _is_cut_off(self) -> bool:
         """Whether a silent node may only be behind a dead switch. What it shows of itself counts for more."""
@@ -201,7 +318,7 @@ class HazardCheck:
         return not await is_seen_down(node, site) and await site.monitoring.have_others_fallen_silent(node)
 
     async def _hold(
-        self, step: Step, effects: Collection[Effect], hazards: Sequence[Hazard], *, is_untouched: bool
+        self, question: str, hazards: Sequence[Hazard], look_again: Callable[[], Awaitable[Sequence[Hazard]]]
     ) -> None:
         work = self._work
         has_ended = False
@@ -209,15 +326,16 @@ class HazardCheck:
         async def release() -> None:
             nonlocal has_ended
             was_clear = False
+            typed_at = 0.0
             while not has_ended:
+                typed_at = self._last_keystroke() or typed_at
                 await asyncio.sleep(CONVERGENCE)
-                is_clear = not await self._against(step, effects, is_untouched=is_untouched)
+                is_clear = not await look_again() and not self._may_run_typed_command(typed_at)
                 has_ended, was_clear = is_clear and was_clear, is_clear
             work.answer(CONTINUE)
 
         may_end = all(each.kind in _END_BY_THEMSELVES for each in hazards)
         releasing = asyncio.create_task(release(), name=f"hazards of {work.node}") if may_end else None
-        question = f'{_text(hazards)} The next step is "{step.text}"'
         try:
             answer = await work.ask(question, {CONTINUE: "go on in spite of that", **LEAVE}, undisturbed=True)
         finally:

@@ -206,16 +206,20 @@ async def wait_turn(work: NodeWork, order: Rolling, left: str, *, had_turn: bool
 
     Raises:
         NodeLeftError: a node before it did not finish.
+        NodeFailedError: as `HazardCheck.at_turn`.
     """
     work.turns.ready(work.node)
     if had_turn:
         work.done_before("wait-turn")
         return
-    stopped = await work.look("wait-turn", lambda: _turn(work, order))
-    if stopped:
-        work.amend(StepResult.SKIPPED, stopped)
-        raise NodeLeftError(f"{stopped}; {left}")
-    await work.check_plan()
+    was_held = True
+    while was_held:  # the maintenance window may have closed meanwhile
+        stopped = await work.look("wait-turn", lambda: _turn(work, order))
+        if stopped:
+            work.amend(StepResult.SKIPPED, stopped)
+            raise NodeLeftError(f"{stopped}; {left}")
+        await work.check_plan()
+        was_held = await work.hold_for_new_hazards()
 
 
 async def _turn(work: NodeWork, order: Rolling) -> str:

@@ -36,6 +36,7 @@ from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.contract import WIPED, Contract, running_of
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.locking import building_from
+from plasmatui.operations.runner.own_typing import without_own_typing
 from plasmatui.operations.runner.pacing import Budget, Starts
 from plasmatui.operations.runner.rollout import OneAtATime, Turns, Waves
 from plasmatui.operations.runner.sharing import Claimant, Sharing
@@ -74,6 +75,7 @@ class Run:
     ) -> None:
         self.header = msgspec.structs.replace(record, nodes=(), size=len(record.nodes))
         self.task: asyncio.Task[None] | None = None
+        site = without_own_typing(site, record.by, record.origin, until=record.begin)
         self._site = site = building_from(site, order_of(record))
         self._sharing = sharing
         self._budget = budget

@@ -45,6 +45,7 @@ from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.hazard_check import blockers_of
 from plasmatui.operations.runner.history import last_of_each
 from plasmatui.operations.runner.locking import is_foreign, locked
+from plasmatui.operations.runner.own_typing import without_own_typing
 from plasmatui.operations.runner.pacing import Budget
 from plasmatui.operations.runner.plans import command_line, judged, make_plan, objections, obstacle, pace_options
 from plasmatui.operations.runner.ports import Locks
@@ -132,10 +133,13 @@ class Runner:
         retry: bool = False,
         output: Callable[[str], None] = lambda _: None,
         read_only: bool = False,
+        by: str = "",
+        origin: Origin = NOWHERE,
     ) -> Plan:
         """Return what `start` would do, or `retry`. For `progress`, `output` and `read_only`, see `Site`."""
         chosen = msgspec.structs.replace(self._pace_for(order, pace), **msgspec.to_builtins(choice))
         site = dataclasses.replace(self._site, progress=progress, output=output, read_only=read_only)
+        site = without_own_typing(site, by, origin, until=math.inf)
         claims = self._claims(order, nodes)
         queues = {node: self._queue(node, claim) for node, claim in claims.items() if claim.holder}
         plan = await make_plan(order, nodes, self._pace_for(order, chosen), site, claims, retry=retry)

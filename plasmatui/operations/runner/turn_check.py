@@ -6,6 +6,8 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Final
 
+from msgspec.structs import replace
+
 from plasmatui.model.operation import Basis
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.contract import FRESH
@@ -70,7 +72,7 @@ class TurnCheck:
             differences = self._contract.differences(node, basis, self.system)
             if not differences:
                 return
-            basis = self._contract.basis(node)
+            basis = replace(self._contract.basis(node), hazards=basis.hazards)  # this question names no hazard
             text = f"{node} is no longer as the plan described it: {'; '.join(differences)}"
             if self._unattended or await self._ask(text, {CONTINUE: "go on as planned", **LEAVE}) == STOP:
                 raise NodeFailedError(

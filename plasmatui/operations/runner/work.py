@@ -373,6 +373,11 @@ class NodeWork:
         if not self.history.was_begun(id_):
             await self._check_hazards(self._steps[id_])
 
+    async def hold_for_new_hazards(self) -> bool:
+        """See `HazardCheck.at_turn`."""
+        with self._cancellable():
+            return await self.hazards.at_turn(self._steps.values())
+
     async def _check_hazards(self, step: Step) -> None:
         with self._cancellable():
             await self.hazards.before(step, self._steps.values(), is_untouched=self._untouched)

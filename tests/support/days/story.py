@@ -7,6 +7,7 @@ import random
 import shlex
 import time
 
+from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.ports import ClientId
 from plasmatui.engine.process.previous_engine import ALIVE_PACE
 from plasmatui.model.bmc import Device
@@ -316,8 +317,16 @@ class Story:
         if site.terminal.engine is None or node in site.shape.without_bmc:
             return
         site.note(f"A colleague types on the console of {node}.")
-        site.outside(lambda: site.terminal.engine._consoles.start_typing(node, COLLEAGUE, steal=False))
+        consoles = site.terminal.engine._consoles
+        site.outside(lambda: consoles.start_typing(node, COLLEAGUE, steal=False))
         self._judge.acts.typing.add(node)
+
+        def press_a_key():
+            if node in self._judge.acts.typing and site.terminal.engine._consoles is consoles:
+                with contextlib.suppress(BmcError):  # the line may be closed
+                    consoles.write(node, COLLEAGUE.number, b"\0")
+
+        site.outside(site.every, 5.0, press_a_key)
 
     def gets_busy(self, node):
         """The work ends by itself, before a reboot has waited too long."""
