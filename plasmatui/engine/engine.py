@@ -268,6 +268,7 @@ class Engine:
         machines.restarts.console_until = self._consoles.until
         self._watch.on_lock_up = machines.signs.on_lock_up
         machines.signs.last_output = self._consoles.last_output
+        machines.signs.last_line = self._consoles.last_line
         self._plan_checks = PlanChecks(
             self._store,
             journal,

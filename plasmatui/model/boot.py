@@ -169,6 +169,7 @@ class BootTimeline(msgspec.Struct, frozen=True):
         halted: its last sign is a panic or an emergency shell, whichever finding names the cause.
         resets_itself: its system had run for a while, and has announced a reboot after its panic, or may be writing
             a crash dump.
+        has_crashed: its system had come up before it panicked, so the boot itself has not failed.
         nothing_boots: its last sign is that the firmware found nothing to boot.
         passphrase_prompt: the question for a disk's passphrase, until the console shows that the boot went on.
         programs_seen: the console has shown output of the initrd or the system, so it would show their prompts too.
@@ -194,6 +195,7 @@ class BootTimeline(msgspec.Struct, frozen=True):
     dead_end: bool = False
     network_error: Finding | None = None
     resets_itself: bool = False
+    has_crashed: bool = False
 
     @property
     def error(self) -> Finding | None:

@@ -138,9 +138,9 @@ class Evidence:
             return False
         if self.accepts_login or self.signs.answers:
             return True
-        if self.signs.is_locked_up:  # such a kernel still prints, and may still refuse connections
+        if self.signs.is_locked_up:  # such a kernel may still refuse connections
             return self.is_vouched_for
-        is_heard_of = self.is_vouched_for or self.signs.refuses_connections or self.signs.console_moves
+        is_heard_of = self.is_vouched_for or self.signs.refuses_connections
         return is_heard_of and self.boot is Boot.DONE
 
     @property

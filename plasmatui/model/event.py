@@ -123,6 +123,7 @@ class ExpectedChanged(msgspec.Struct, frozen=True, tag="expected"):
     expected: Expected
     is_staged: bool = False
     may_write_firmware: bool = False
+    default_has_worked: bool = False
 
 
 class LifeSignsSeen(msgspec.Struct, frozen=True, tag="life-signs"):

@@ -175,7 +175,7 @@ def _of_command(state: NodeState, own_failures: Sequence[FailedOperation], is_si
         text = f"{state.name} may be writing firmware after a command of `reboot --run`."
         yield Hazard(HazardKind.UNFINISHED_COMMAND, text, is_acute=True)
     elif any(each.has_unfinished_command(state.name) for each in own_failures):
-        text = f"The command of an earlier `reboot --run` has failed on {state.name}, and its work may be half done."
+        text = f"An earlier `reboot --run` command did not finish on {state.name}, and its work may be half done."
         yield Hazard(HazardKind.UNFINISHED_COMMAND, text)
     elif state.may_write_firmware:
         text = f"{state.name} was not seen to be well since the command of `reboot --run`, which may still be at work."

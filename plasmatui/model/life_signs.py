@@ -34,6 +34,7 @@ class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
         awaits_reading: it has booted, a service has just failed or a login works again, and not all was read since.
         passphrase: no login works, and its console or its initrd asks for the passphrase of its disk.
         is_locked_up: no login works, and its console keeps reporting that the kernel is locked up.
+        last_line: the last line on its console, while that moves.
     """
 
     is_silent: bool = False
@@ -45,3 +46,4 @@ class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
     awaits_reading: bool = False
     passphrase: Passphrase | None = None
     is_locked_up: bool = False
+    last_line: str = ""

@@ -116,7 +116,7 @@ class StageState(msgspec.Struct, frozen=True):
         begin: Unix seconds when the boot began, 0 if not known.
         whole: usual duration in seconds of whole boots of such machines, None if none is known.
         bytes, total: of the current transfer, None if not known.
-        nothing_boots, resets_itself: as in `BootTimeline`.
+        nothing_boots, resets_itself, has_crashed: as in `BootTimeline`.
         has_passed_error: its error is that of a network attempt, after which the disk's boot loader has started.
         asks_for_passphrase: its console shows that prompt, and not yet that the boot went on.
         may_go_on: it has stopped, but nothing shows that this is for good; see `BootTimeline.dead_end`.
@@ -137,6 +137,7 @@ class StageState(msgspec.Struct, frozen=True):
     resets_itself: bool = False
     asks_for_passphrase: bool = False
     may_go_on: bool = False
+    has_crashed: bool = False
 
 
 class NodeLock(msgspec.Struct, frozen=True):
@@ -241,6 +242,7 @@ class NodeState(msgspec.Struct, frozen=True):
     plan_checks: tuple[PlanCheck, ...] | None = None  # None: there is no planner, as in a view of the past
     why_off: WhyOff | None = None  # None: it is not off, or its BMC has not been asked yet
     units_down: UnitsDown = UnitsDown()  # at the last login
+    default_has_worked: bool = False  # the generation that it boots next has booted and accepted a login before
 
     def __post_init__(self) -> None:
         # States that versions up to 0.7.0 have stored, or that a program makes, name only the lifecycle.
@@ -249,6 +251,15 @@ class NodeState(msgspec.Struct, frozen=True):
 
     def finding(self, id_: str) -> Finding | None:
         return next((each for each in self.findings if each.id == id_), None)
+
+    @property
+    def has_crashed(self) -> bool:
+        return self.stage is not None and self.stage.has_crashed
+
+    @property
+    def proven_system_fails(self) -> bool:
+        """Whether a stopped boot would be the failure of a generation that has worked, so that no older one helps."""
+        return self.default_has_worked and not self.has_crashed
 
     @property
     def booted_installer(self) -> bool:

@@ -1,7 +1,7 @@
 """The repairs of each cause. `recover` runs them, and the next step shows the command or the work by hand."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Final
 
@@ -43,6 +43,7 @@ OTHER_WORK: Final = Recipe("repair", "Wait for other work on a node")
 FAILED_OPERATION: Final = Recipe("symptoms", "An operation is refused or stuck")
 
 POWER_ON: Final = PowerOrder(PowerAction.ON)
+POWER_CYCLE: Final = PowerOrder(PowerAction.CYCLE)
 BOOT_DISK: Final = BootOrder(disk=True)
 RECOVER: Final = RecoverOrder()
 START_UNITS: Final = RecoverOrder(reboots=False)
@@ -174,7 +175,10 @@ TREATMENTS: Final = {
         is_seen_at_once=True,
     ),
     Cause.BUSY: Treatment(
-        "The console of NODE still prints, as during a file system check.", f"Let it finish. {_IF_DEAD}", DOWN
+        "NODE accepts no login, but its console is still printing.",
+        "Let a file system check or a crash dump finish. Power-cycle it only if it keeps repeating an error.",
+        DOWN,
+        POWER_CYCLE,
     ),
     Cause.BOOT_STALLED: Treatment(
         "The boot of NODE does not go on.",
@@ -197,7 +201,7 @@ TREATMENTS: Final = {
     Cause.SILENT: Treatment(
         "NODE does not answer.",
         "It may hang, but it may also have lost its network, or be writing firmware or a crash dump. Look at its "
-        "console and its network cable.",
+        f"console and its network cable. {_IF_DEAD}",
         DOWN,
         RECOVER,
         repairs=(Repair.REBOOT,),
@@ -248,7 +252,7 @@ TREATMENTS: Final = {
         repairs=_FOR_SERVICES,
     ),
     Cause.SERVICE_STOPPED: Treatment(
-        "The unit of a service of NODE is stopped, and has not failed.",
+        "The unit of a service of NODE is stopped, and did not crash.",
         _ASK,
         STOPPED_SERVICE,
         START_UNITS,
@@ -277,6 +281,15 @@ TREATMENTS: Final = {
         is_seen_at_once=True,
     ),
 }
+
+PROVEN_SYSTEM_FAILS: Final = replace(
+    TREATMENTS[Cause.BOOT],
+    by_hand="This generation has booted before, so check its disks, and try `plasmatui power cycle NODE`. "
+    "`recover` may downgrade it, and an older system may not understand its data.",
+    recipe=NO_BOOT,
+    is_clear=False,
+)
+"""The treatment of `Cause.BOOT` if the generation that fails to boot has worked before."""
 
 REMEDIES: Final[Mapping[str, Order]] = {
     "certificate-ends-soon": CertsRotateOrder(),

@@ -18,7 +18,16 @@ from plasmatui.model.next_step import ByHand, NextStep
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Order
 from plasmatui.model.parts import Part
-from plasmatui.model.repairs import DOWN, FAILED_OPERATION, MISSING_STORAGE, REMEDIES, TREATMENTS, Treatment
+from plasmatui.model.repairs import (
+    DOWN,
+    FAILED_OPERATION,
+    MISSING_STORAGE,
+    POWER_CYCLE,
+    PROVEN_SYSTEM_FAILS,
+    REMEDIES,
+    TREATMENTS,
+    Treatment,
+)
 from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.words import BmcStatus
 from plasmatui.report.operation_steps import error_on, recipe_after, retry_of, run
@@ -28,15 +37,14 @@ from plasmatui.units import first_few
 MOST_RETURNS: Final = 3
 """A fault that was repaired so often within a day goes to a person when it returns."""
 
-_MAY_BE_CABLE: Final = (Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, Cause.LOGIN)
+_MAY_BE_CABLE: Final = (Cause.BUSY, Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, Cause.LOGIN)
 
 
 def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
     """Return the step for a cause, from its row in `TREATMENTS`. `failure`: the failed operation behind it."""
-    treatment = TREATMENTS[cause]
-    why_off = state.why_off
-    if why_off is not None and (cause is Cause.POWER or (why_off.reasons and cause.precedes(Cause.POWER))):
-        treatment = dataclasses.replace(treatment, fact=f"{treatment.fact} {why_off.sentence()}")
+    treatment = _treatment_for(state, cause)
+    if evidence := _evidence_for(state, cause):
+        treatment = dataclasses.replace(treatment, fact=f"{treatment.fact} {evidence}")
     by_hand = _work_by_hand(state, treatment)
     if cause is Cause.CORDON and failure is not None and not allows_undrain(state, failure):
         return _before_undrain(state, failure, by_hand)
@@ -50,6 +58,26 @@ def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None
     if cause in _MAY_BE_CABLE and isinstance(step, ByHand) and (ports := last_known_ports(state)):
         return replace(step, what=f"{step.what} {ports}")
     return step
+
+
+def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
+    if cause is Cause.BOOT and state.proven_system_fails:
+        return PROVEN_SYSTEM_FAILS
+    if cause is Cause.LOGIN and state.signs.console_moves and not state.signs.answers:
+        return dataclasses.replace(TREATMENTS[cause], command=POWER_CYCLE, needs_bmc=True)
+    return TREATMENTS[cause]
+
+
+def _evidence_for(state: NodeState, cause: Cause) -> str:
+    """Return what the machine itself says, where a person must decide by it."""
+    why_off = state.why_off
+    if why_off is not None and (cause is Cause.POWER or (why_off.reasons and cause.precedes(Cause.POWER))):
+        return why_off.sentence()
+    if cause is Cause.BOOT and state.proven_system_fails and (stopped := boot_fault(state)) is not None:
+        return f"{stopped.finding.cause.removesuffix('.')}."
+    if cause in (Cause.BUSY, Cause.LOGIN, Cause.OUT_OF_REACH) and state.signs.last_line:
+        return f'Its last console line is "{state.signs.last_line}".'
+    return ""
 
 
 def _explained_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> ByHand | None:

@@ -61,6 +61,15 @@ def resets_itself(case: Case) -> bool:
     return any(at is not None and crashed_at - at >= _HAS_RUN for at in logins)
 
 
+def has_crashed(case: Case) -> bool:
+    """See `BootTimeline.has_crashed`."""
+    facts = case.reading.facts
+    panics = facts.find(K.PANIC)
+    if not panics or any(mark.first.code == "rootfs" for mark in panics):
+        return False
+    return facts.was_found_running or facts.has(K.LOGIN, K.SSH_UP, K.BOOT_ID)
+
+
 def nothing_boots(case: Case) -> bool:
     """Whether the last sign of the boot is that the firmware found nothing to boot."""
     attempts = [mark.last_order for mark in case.reading.facts.find(K.FIRMWARE) if mark.first.code == "next-device"]

@@ -31,6 +31,11 @@ UNTAKEN = "untaken"
 STALLED = "stalled"
 """The code of an `IPXE_FETCH` without progress."""
 
+STILL_RUNS = "still-runs"
+"""The code of an `SSH_UP` for a login that has worked after the boot seemed to have stopped."""
+
+_ENDS = (SignalKind.REBOOT, SignalKind.POWER_OFF, SignalKind.PANIC)
+
 DHCP = frozenset(
     {
         SignalKind.DHCP_DISCOVER,
@@ -376,14 +381,30 @@ class BootFacts:
             self.host_keys.add(signal.text)
         if signal.kind is SignalKind.SERIAL_PORT:
             self.serial_ports.add(signal.text)
-        if signal.kind in (SignalKind.REBOOT, SignalKind.POWER_OFF, SignalKind.PANIC):
+        if signal.kind in _ENDS:
             self.ended = True
+        if signal.kind is SignalKind.SSH_UP and signal.code == STILL_RUNS:
+            self._forget_end()
         if signal.kind is SignalKind.STAGE_BEGUN and signal.code == Stage.REBOOT:
             self.leaving = True
         if is_login_to_own_system(signal):
             self.expected = None
         if signal.kind is SignalKind.POWER_OFF:
             self.off_wall = signal.wall
+
+    def _forget_end(self) -> None:
+        """Those lines were not the machine's own, but perhaps a guest's. A later panic must count as the first."""
+        self.ended = False
+        self.off_wall = None
+        self.marks = {key: mark for key, mark in self.marks.items() if mark.kind not in _ENDS}
+        for kind in _ENDS:
+            self._by_kind.pop(kind, None)
+
+    @property
+    def was_found_running(self) -> bool:
+        """Whether nothing was seen of how this boot began."""
+        starts = (SignalKind.FIRMWARE, SignalKind.DISK_LOADER, SignalKind.KERNEL, SignalKind.INITRD)
+        return self.number == 1 and not self.fetched and not self.has(*starts)
 
 
 _CONSOLE_LEVEL = {

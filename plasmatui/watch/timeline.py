@@ -13,7 +13,7 @@ from plasmatui.model.facts import Identity as IdentityReading
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.boots import is_interrupted_download, is_late, is_old_panic, starts_boot
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
-from plasmatui.watch.dead_end import is_dead_end, is_halted, nothing_boots, resets_itself
+from plasmatui.watch.dead_end import has_crashed, is_dead_end, is_halted, nothing_boots, resets_itself
 from plasmatui.watch.facts import BootFacts
 from plasmatui.watch.identity import Identity, NodeIdentity
 from plasmatui.watch.rules.diagnosis import Case, diagnose
@@ -276,6 +276,7 @@ class Correlator:
             stages=spans_of(reading, self._usual),
             halted=is_halted(case),
             resets_itself=resets_itself(case),
+            has_crashed=has_crashed(case),
             findings=findings,
             nothing_boots=nothing_boots(case),
             passphrase_prompt=prompt,

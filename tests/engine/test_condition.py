@@ -74,7 +74,7 @@ CASES = [
     (Evidence(has_full_disk=True, has_failed_service=True), Cause.FULL_DISK),
     (silent(answers=True, boot=Boot.STOPPED), Cause.LOGIN),
     (silent(refuses_connections=True, has_failed_service=True), Cause.LOGIN),
-    (silent(console_moves=True), Cause.LOGIN),
+    (silent(console_moves=True), Cause.BUSY),
     (silent(is_vouched_for=True, has_failed_service=True), Cause.LOGIN),
     (Evidence(was_removed_from_raft=True, has_failed_service=True), Cause.REMOVED_FROM_RAFT),
     (Evidence(lacks_voters=True, has_failed_service=True), Cause.OTHER_VOTERS),

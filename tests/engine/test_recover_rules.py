@@ -43,6 +43,7 @@ class Recovery(StepWork):
     def __init__(self, monkeypatch):
         super().__init__()
         self.repairs, self.conditions = [], [WELL]
+        self.unattended = False
         self.site.monitoring.quiet_for.return_value = SILENCE
         self.bmc.order_power = self._repair("on")
         host = AsyncMock(run=self._systemctl)

@@ -96,7 +96,7 @@ def test_cause_is_named_and_only_a_clear_one_has_a_command(shape, events, fact, 
     [
         (VOTERS, ["freezes", 240], "node01 does not answer", "recover node01"),
         (VOTERS, ["dependency-down", 90], "fails its health check", "recover node01"),
-        (VOTERS, ["has_a_service_stopped"], "is stopped, and has not failed", "recover node01 --no-reboot"),
+        (VOTERS, ["has_a_service_stopped"], "is stopped, and did not crash", "recover node01 --no-reboot"),
         (PLAIN, ["thermal-trip", 60], "it overheated", "power on node01"),
         (PLAIN, ["lid-open", "loses_power", 60], "its lid is open", "power on node01"),
     ],

@@ -2,8 +2,9 @@
 
 import pytest
 
-from plasmatui.client.connection import login_name
+from plasmatui.client.connection import login_name, user_name
 from plasmatui.engine.ports import ClientId
+from plasmatui.model.operation import Origin
 from plasmatui.model.typist import TYPING_TIMEOUT
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
@@ -13,10 +14,11 @@ PLAIN, SERVICES = Shape(), Shape(has_voters=True, workers=2)
 many = pytest.mark.many
 
 
-def open_console(scene, user="colleague"):
+def open_console(scene, *, is_own=False):
     """Open it as `plasmatui console` does. Return a function that presses a key."""
     consoles = scene.site.terminal.engine._consoles
-    scene.site.outside(lambda: consoles.start_typing(scene.node, ClientId(99, user, "cli"), steal=False))
+    client = ClientId(99, user_name(), "cli", Origin(login=login_name() if is_own else "colleague"))
+    scene.site.outside(lambda: consoles.start_typing(scene.node, client, steal=False))
     return lambda: scene.site.outside(consoles.write, scene.node, 99, b" ")
 
 
@@ -41,7 +43,7 @@ def test_panic_is_rolled_back_while_someone_watches_the_boot(has_typed):
 @many
 def test_forgotten_console_holds_a_rollback_only_for_a_while():
     with scene_of(PLAIN) as scene:
-        press_key = open_console(scene, login_name())
+        press_key = open_console(scene, is_own=True)
         scene.fault("update-panics")
         number = scene.start("update NODE --reboot always")
         scene.site.until(lambda: scene.boots, 600, pause=1)
@@ -58,7 +60,7 @@ def test_earlier_typing_blocks_only_the_recover_of_someone_else(is_own):
     with scene_of(PLAIN) as scene:
         scene.fault("soft-lockup")
         scene.story.wait(200)
-        open_console(scene, login_name() if is_own else "colleague")()
+        open_console(scene, is_own=is_own)()
         assert ("is typing" in output_of(scene.type("recover NODE --plan"))) is not is_own
         assert (scene.type("recover NODE -y").code == 0, scene.boots) == (is_own, is_own), scene.told
 
@@ -92,7 +94,7 @@ def test_recover_powers_on_a_machine_that_was_off_in_its_plan():
     with scene_of(PLAIN) as scene:
         shut_down(scene)
         scene.story.wait(60)
-        assert (scene.type("recover NODE -y").code, scene.site.runs(scene.node)) == (0, True), scene.told
+        assert (scene.type("recover NODE -y").code, scene.machine.powered) == (0, True), scene.told
 
 
 # Rollouts
@@ -179,4 +181,4 @@ def test_busy_check_that_could_not_run_is_logged():
         scene.fault("ssh-refused")
         number = scene.start("boot NODE --disk")
         scene.site.until(lambda: scene.boots, 200)
-        assert "Could not check whether node02 is busy" in output_of(scene.type(f"ops log {number}"))
+        assert "Could not check whether node02 is busy" in output_of(scene.type(f"ops log {number} NODE"))

@@ -37,6 +37,7 @@ from plasmatui.model.health import LOGIN_LOST
 from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.model.words import ConsoleStatus, Health, Lifecycle, Power, Stage
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
+from plasmatui.watch.facts import STILL_RUNS
 from plasmatui.watch.identity import Identity, NodeIdentity, identity_of
 from plasmatui.watch.offers import BootOffer, BootOffers
 from plasmatui.watch.timeline import Correlator
@@ -248,6 +249,9 @@ class BootWatch:
                 self.stage(node, Stage.FIRST_BOOT, "done", "its system accepts a login")
             case FactsSeen(system=system) if system is not None and _has_left_installer(before, system):
                 self.new_boot_id(node, math.inf)  # the id is not the installer's, whenever that has booted
+            case FactsSeen(system=system) if system is not None and _still_runs(before, system):
+                told = _told(event, "its system accepts a login")
+                self.feed(Signal(kind=SignalKind.SSH_UP, evidence=told, wall=wall, node=node, code=STILL_RUNS), wall)
             case FactsSeen(system=system) if system is not None and (last := before.facts.system) is not None:
                 if last.boot_id and system.boot_id not in (last.boot_id, ""):
                     self.new_boot_id(node, last.at)
@@ -449,6 +453,7 @@ class BootWatch:
                 nothing_boots=boot.nothing_boots,
                 has_passed_error=_has_passed_error(boot),
                 resets_itself=boot.resets_itself,
+                has_crashed=boot.has_crashed,
                 may_go_on=boot.outcome == "stopped" and not boot.dead_end,
             )
         total = span.total or self.usual.size(boot.node, span.stage)
@@ -497,6 +502,15 @@ def _has_left_installer(state: NodeState, system: SystemFacts) -> bool:
     last = state.facts.system
     has_booted = system.kind is not SystemKind.INSTALLER and (last is None or last.boot_id != system.boot_id)
     return has_booted and state.in_rescue and not state.expected.is_changing
+
+
+def _still_runs(state: NodeState, system: SystemFacts) -> bool:
+    """Whether a login shows that a boot has not stopped, whatever its console has printed."""
+    last = state.facts.system
+    has_new_boot_id = last is not None and last.boot_id != system.boot_id
+    if has_new_boot_id or system.kind is SystemKind.INSTALLER or state.power.value is Power.OFF:
+        return False
+    return state.stage is not None and state.stage.outcome == "stopped"
 
 
 def _has_booted_unseen(state: NodeState) -> bool:

@@ -20,6 +20,7 @@ from plasmatui.model.node import ConsoleState, PenHolder
 from plasmatui.model.operation import NOWHERE, Origin
 from plasmatui.model.typist import TYPING_TIMEOUT, Typist
 from plasmatui.model.words import ConsoleStatus
+from plasmatui.text import clean_line, last_lines
 
 LINGER = 600.0
 """With policy "watched": seconds that a console stays open after its last use."""
@@ -32,6 +33,9 @@ TALLY = 60.0
 
 KEYSTROKE_INTERVAL = 1.0
 """Seconds between two updates of a typist's time, since each one goes to all clients."""
+
+LAST_BYTES = 1024
+"""Bytes in which a console's last line is looked for."""
 
 MAX_HISTORY = 4 * 1024 * 1024
 """Most bytes of a recording in one answer."""
@@ -198,6 +202,17 @@ class ConsoleHub:
     def last_output(self, node: str) -> float:
         """Return the monotonic seconds at which a machine last printed something."""
         return self._lines[node].printed if node in self._lines else float("-inf")
+
+    def last_line(self, node: str) -> str:
+        """Return the last line of text that a machine has printed, or ""."""
+        if node not in self._lines:
+            return ""
+        recording = self._recorder.recording(node)
+        recent = recording.recent(max(recording.oldest_in_memory, recording.end - LAST_BYTES), LAST_BYTES)
+        if recent is None:
+            return ""
+        lines = last_lines(recent[1].replace(b"\r", b"\n"))  # a progress display overwrites its line
+        return clean_line(lines[-1].strip(), 200) if lines else ""
 
     def on_state(self, node: str, state: ConsoleState) -> None:
         """Update the console's state as reported by the keeper."""

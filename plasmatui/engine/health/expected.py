@@ -26,6 +26,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.orders.bmc import RestartBmcOrder, SetBmcPasswordOrder
 from plasmatui.model.step import Effect, Phase, PhaseState
 from plasmatui.model.words import INSTALLED, Lifecycle, OperationState, Power, PowerAction, StepResult
+from plasmatui.operations.update.known_marks import known_marks
 
 LOGGED_IN: Final = "logged-in:"
 OFF: Final = "off:"
@@ -104,8 +105,9 @@ class Expectations:
 
     def publish(self, state: NodeState) -> None:
         may_write_firmware = bool(self._memory.get(COMMAND + state.name))
-        now = (self.of(state), self.is_staged(state.name), may_write_firmware)
-        if now != (state.expected, state.is_staged, state.may_write_firmware):
+        has_worked = known_marks(state.name, self._memory).default_has_worked
+        now = (self.of(state), self.is_staged(state.name), may_write_firmware, has_worked)
+        if now != (state.expected, state.is_staged, state.may_write_firmware, state.default_has_worked):
             self._store.tell(state.name, "health", ExpectedChanged(*now))
 
     def command_ended(self, node: str) -> None:

@@ -12,6 +12,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
+from msgspec.structs import replace
+
 from plasmatui.engine.health.expected import disrupts_machine
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
@@ -97,6 +99,7 @@ class LifeSignWatch:
 
     Attributes:
         last_output: returns the monotonic seconds of the last bytes of a node's console.
+        last_line: returns the last line of text on it.
         read_soon: asks monitoring to log in to a node.
         can_unlock: whether the site has a way to open a node's disk.
         has_unread_boot: whether a node's findings are those of an earlier boot.
@@ -110,6 +113,7 @@ class LifeSignWatch:
         self._outages = itertools.count(1)
         self._grouped = -math.inf
         self.last_output: Callable[[str], float] = lambda _: -math.inf
+        self.last_line: Callable[[str], str] = lambda _: ""
         self.read_soon: Callable[[str], None] = lambda _: None
         self.can_unlock: Callable[[str], bool] = lambda _: False
         self.has_unread_boot: Callable[[NodeState], bool] = lambda _: False
@@ -213,6 +217,8 @@ class LifeSignWatch:
             return
         self._notice_changes(state)
         signs = self._signs(state, self._node(name))
+        if signs.console_moves:
+            signs = replace(signs, last_line=self.last_line(name))
         if signs != self._store.states[name].signs:
             self._store.tell(name, "health", LifeSignsSeen(signs))
 
@@ -230,6 +236,8 @@ class LifeSignWatch:
         if movement != node.movement:
             node.movement, node.moved = movement, now
             node.stopped = now if outcome == "stopped" else None
+            if outcome == "stopped":
+                self.read_soon(state.name)  # a login would show that the console is wrong
             if outcome == "healthy" and node.silence is not None:  # if nobody watches, no login follows to end it
                 node.silence.has_failed_operation = False
         if state.power.value is not Power.UNKNOWN:

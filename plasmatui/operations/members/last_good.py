@@ -362,7 +362,12 @@ def outcome(work: NodeWork) -> str:
     sentences = [f"It runs {choice}, which is now its default."]
     if booted is not None and booted.is_missing:
         sentences.append("The system profile did not have it, so it was added as the newest generation.")
-    sentences += [work.record.message, "Fix its configuration before the next update."]
+    sentences.append(work.record.message)
+    if choice.broken in known_marks(work.node, work.site.memory).booted:
+        warning = "Warning: it was downgraded from a generation that had worked."
+        sentences = [warning, *sentences, "Check its disks, and that its services still understand their data."]
+    else:
+        sentences.append("Fix its configuration before the next update.")
     return " ".join(filter(None, sentences))
 
 

@@ -24,6 +24,7 @@ from plasmatui.operations.kind import does
 from plasmatui.operations.members import hosters_rescue, last_good
 from plasmatui.operations.members.accept import way_back
 from plasmatui.operations.members.condition import LOOK_LIMIT, Condition, observe, why_boot_stopped
+from plasmatui.operations.members.downgrade import RISK, confirm_downgrade, is_started_for_failed_boot
 from plasmatui.operations.members.other_voters import wait_for_voters
 from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
@@ -219,6 +220,8 @@ async def _look(order: RecoverOrder, plan: NodePlan, site: Site) -> NodePlan:
         plan = with_note(plan, f"{node}: {line}")
     if not now.accepts_login and not {Repair.POWER_ON, Repair.REBOOT}.isdisjoint(repairs):
         plan = with_note(plan, await _about_last_good(node, site))
+    if Repair.LAST_GOOD in repairs and site.state(node).proven_system_fails:
+        plan = with_note(plan, f"{node}: this may downgrade it. {RISK}")
     return with_note(plan, _new_hardware(node, site, now))
 
 
@@ -309,7 +312,9 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
         NodeFailedError: "not-recovered", with what is wrong and what to do next.
     """
     was_down = bool(work.recall("diagnose", bool))  # as an earlier engine has found it
+    is_resumed = work.history.was_done("diagnose")
     now = await work.look("diagnose", lambda: observe(work.node, work.site))
+    may_downgrade = not is_resumed and is_started_for_failed_boot(work, now)
     was_down = was_down or not now.accepts_login
     work.keep("diagnose", was_down)
     _tell(work, now)
@@ -322,7 +327,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
             tried.add(repair)
             work.done_before(f"see-{repair}")
         elif _next_repair(now, tried, was_down=was_down) is repair or _halfway(work, repair):
-            now = await _tried(work, order, repair, now, tried)
+            now = await _tried(work, order, repair, now, tried, may_downgrade=may_downgrade)
         else:
             _skip(work, repair, "it is healthy" if now.works else "it would not help")
     done = ", ".join(each for each in Repair if each in tried)
@@ -376,7 +381,9 @@ def _halfway(work: NodeWork, repair: Repair) -> bool:
     return work.history.was_begun(first) or (repair is not Repair.ROLLBACK and work.history.was_begun(repair))
 
 
-async def _tried(work: NodeWork, order: RecoverOrder, repair: Repair, now: Condition, tried: set[Repair]) -> Condition:
+async def _tried(
+    work: NodeWork, order: RecoverOrder, repair: Repair, now: Condition, tried: set[Repair], *, may_downgrade: bool
+) -> Condition:
     """Run one repair unless its reason goes away first, and add it to `tried`. Return the node's condition then."""
     latest = now
 
@@ -390,6 +397,8 @@ async def _tried(work: NodeWork, order: RecoverOrder, repair: Repair, now: Condi
 
     try:
         with contextlib.nullcontext() if _halfway(work, repair) else work.provided(why_not):
+            if repair is Repair.LAST_GOOD and not may_downgrade and not _halfway(work, repair):
+                await confirm_downgrade(work, now)
             after = await _repaired(work, order, repair, now)
     except NotNeededError as error:
         _skip(work, repair, without_node(error.message, work.node))

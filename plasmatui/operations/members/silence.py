@@ -167,14 +167,14 @@ async def restart_for_rollback(
 
     if signs.life is not Life.DEAD and not work.history.was_begun(id_):
         state = work.site.state(work.node)
-        if state.signs.console_moves and _may_be_booting(state):
+        if state.signs.console_moves and may_be_booting(state):
             text = "its console still prints, as during a file system check, so its power is left alone"
             raise NodeFailedError("ssh-lost", text, (signs.text,))
     with work.provided(why_not):
         await work.act(id_, lambda: restart_by_bmc(work, signs), seen=seen, restores=True)
 
 
-def _may_be_booting(state: NodeState) -> bool:
+def may_be_booting(state: NodeState) -> bool:
     """A boot may also have begun unseen, if the console was opened only after the last login."""
     last_login = state.facts.system.at if state.facts.system is not None else 0.0
     return state.console.since > last_login or (state.stage is not None and state.stage.outcome != "healthy")

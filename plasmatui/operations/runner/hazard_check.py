@@ -12,10 +12,12 @@ from typing import Final, Protocol
 from msgspec.structs import replace
 
 from plasmatui import units
-from plasmatui.model.busy import Blocker
+from plasmatui.model.busy import Blocker, BlockerKind
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import accepts_login, unless_future
 from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
+from plasmatui.model.judgement import boot_fault
+from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodePlan, NodeRecord, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.typist import TYPING_TIMEOUT
@@ -64,7 +66,7 @@ async def blockers_of(
     state = site.state(node)
     if not state.holds_system:
         return None
-    if not accepts_login(state):
+    if not accepts_login(state) and not _has_just_logged_in(state):
         on_failure("it does not accept a login")
         return None
     try:
@@ -75,6 +77,14 @@ async def blockers_of(
     except TimeoutError:
         on_failure(f"it did not answer within {READ_TIMEOUT:.0f} s")
     return None
+
+
+def _has_just_logged_in(state: NodeState) -> bool:
+    """Whether a login has overridden a console line a moment ago, so that the boot still counts as stopped."""
+    system, stopped = state.facts.system, boot_fault(state)
+    if system is None or stopped is None:
+        return False
+    return system.at > max(stopped.finding.since, time.time() - RECENT)
 
 
 async def _read_again(node: str, site: Site) -> None:
@@ -112,7 +122,7 @@ async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
     # Who gives a command for a node that is off or in a rescue means to end that.
     named = [each for each in hazards if each.kind is not HazardKind.TAKEN_OUT and not (is_wiped and each.is_lasting)]
     notes = [each.text for each in named]
-    if blockers:
+    if blockers and all(each.kind is not BlockerKind.COMMAND for each in blockers):  # no override skips that
         notes[-1] += f" It is restarted only when that has ended, or with `--override {HazardKind.BUSY}`."
     return replace(plan, notes=(*plan.notes, *notes), hazards=tuple(notes))
 

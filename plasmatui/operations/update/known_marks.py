@@ -45,6 +45,7 @@ class KnownMarks(msgspec.Struct, frozen=True):
         unbootable: those of them whose boot was seen to fail.
         booted: the systems that are known to boot, the most recent one last. Passing the gate does not prove that.
         broken: the default system that `recover` saw fail, until it has booted or was marked.
+        default: the system that it was to boot next at the last login; "" in records up to version 0.11.0.
     """
 
     marks: dict[str, Mark] = {}
@@ -52,6 +53,13 @@ class KnownMarks(msgspec.Struct, frozen=True):
     unbootable: frozenset[str] = frozenset()
     booted: dict[str, Boot] = {}
     broken: str = ""
+    default: str = ""
+
+    @property
+    def default_has_worked(self) -> bool:
+        """Whether the default system has booted up to a login, and was not rejected since."""
+        default = self.default or self.broken or next(reversed(self.booted), "")
+        return default in self.booted and self.marks.get(default) is not Mark.REJECTED
 
     def without_attempts(self) -> KnownMarks:
         return replace(self, tried=frozenset(), unbootable=frozenset())
@@ -86,8 +94,13 @@ def note_marks(node: str, memory: Memory, marks: Mapping[str, Mark]) -> None:
 
 
 def note_login(node: str, memory: Memory, facts: SystemFacts) -> None:
-    """Remember that the node's booted system does boot."""
+    """Remember that the node's booted system does boot, and which one it boots next."""
     known = known_marks(node, memory)
+    has_booted_default = facts.booted == facts.running and facts.base == facts.next
+    default = facts.booted if has_booted_default else facts.next  # the booted one may be its specialisation
+    if default != known.default:
+        known = replace(known, default=default)
+        _store(node, memory, known)
     earlier = known.booted.get(facts.booted, Boot("", facts.at))
     if not facts.booted or earlier.id == facts.boot_id:
         return

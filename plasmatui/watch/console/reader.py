@@ -346,7 +346,9 @@ class ConsoleReader:
         if evidence.line != self._line_seen[0] or len(self._line_seen[1]) >= _SEEN_CAP:
             self._line_seen = evidence.line, set()
         attempt = kind in _ATTEMPTS or rule.hard
-        if key in self._line_seen[1] or (not attempt and key in seen and kind is not K.TROUBLE):
+        is_crash = kind is K.PANIC and fields["code"] != "rootfs"  # an earlier one may have been a guest's
+        may_repeat = attempt or is_crash or kind is K.TROUBLE
+        if key in self._line_seen[1] or (key in seen and not may_repeat):
             return False
         if len(seen) >= _SEEN_CAP or (attempt and "percent" not in fields):
             seen.clear()

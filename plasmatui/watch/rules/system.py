@@ -67,7 +67,8 @@ def _out_of_memory(case: Case) -> Hit | None:
     if not marks:
         return None
     panic = [m.first for m in case.reading.facts.find(K.PANIC)][:1]
-    if case.reading.position() >= ORDER[Stage.INSTALLER_UP] and not panic:
+    is_adopted = case.reading.facts.was_found_running and case.last_login is not None
+    if (is_adopted or case.reading.position() >= ORDER[Stage.INSTALLER_UP]) and not panic:
         cause = "The machine ran out of memory after the boot, and a process was killed."
         return Hit(cause, [marks[0].first], severity=Severity.WARNING)
     return Hit("The machine ran out of memory while it booted.", [marks[0].first, *panic], stage=_stage_of_death(case))
