@@ -11,12 +11,15 @@ import click
 
 from plasmatui.cli.completion import complete_node
 from plasmatui.cli.engine_link import engine, expect, run_async
-from plasmatui.cli.failure import DONE, REFUSED, Failure
-from plasmatui.cli.output import clean, note, print_json, result
+from plasmatui.cli.failure import DONE, REFUSED, Failure, code_of_problem
+from plasmatui.cli.output import LiveLine, clean, note, print_json, result
 from plasmatui.cli.sets import BETWEEN, pick
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.times import moment_of
+from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
+from plasmatui.model.node import Node
+from plasmatui.paths import engine_paths
 
 
 @click.command()
@@ -31,7 +34,8 @@ def bundle(settings: Settings, words: tuple[str, ...], output: Path, since: str 
     """Write logs, consoles and events to a directory.
 
     The bundle is about NODE..., or about the nodes of operation number OP. It contains server logs, consoles,
-    timelines, events and operations, without secrets. `plasmatui replay DIR` reads it.
+    timelines, events, operations, recent requests with their answers, stack traces and versions, without secrets.
+    Attach it to a bug report. `plasmatui replay DIR` reads it.
     """
     begin = moment_of("--since", since) if since else 0.0
     return run_async(
@@ -53,17 +57,40 @@ def _unpack(reply: wire.BundleReply, directory: Path) -> None:
         raise Failure(REFUSED, f"no bundle in {directory}: {error.strerror or error}") from None
 
 
+async def _make(settings: Settings, node_set: str, directory: Path, since: float) -> wire.BundleReply:
+    remote = settings.remote is not None
+
+    def request(nodes: tuple[Node, ...]) -> wire.MakeBundle:
+        if node_set.isdecimal() and node_set not in {node.name for node in nodes}:
+            return wire.MakeBundle((), str(directory), since, int(node_set), can_unpack=True, remote=remote)
+        return wire.MakeBundle(pick(node_set, nodes), str(directory), since, can_unpack=True, remote=remote)
+
+    live = LiveLine()
+    try:
+        async with engine(settings, read_only=True) as client:
+            live.show("collecting logs, and asking the BMCs for their versions")
+            return expect(await client.ask(request(client.welcome.nodes)), wire.BundleReply)
+    except EngineUnreachableError as error:
+        if remote or not (paths := engine_paths(settings.inventory_path())).state.is_dir():
+            raise
+        why = str(error)
+    finally:
+        live.clear()
+    from plasmatui.cli.inventories import load_inventory
+    from plasmatui.offline.bundle import stored_bundle
+
+    inventory = load_inventory(settings)
+    try:
+        reply = await stored_bundle(request(tuple(inventory.nodes.values())), inventory, paths, why)
+    except OSError as error:
+        raise Failure(REFUSED, f"no bundle in {directory}: {error.strerror or error}") from None
+    if reply is None:
+        raise Failure(code_of_problem("no-such-operation"), f"there is no operation {node_set}", "name nodes instead")
+    return reply
+
+
 async def _bundle(settings: Settings, node_set: str, directory: Path, since: float, as_json: bool) -> int:
-    async with engine(settings, read_only=True) as client:
-        remote = settings.remote is not None
-        by_number = node_set.isdecimal() and node_set not in {node.name for node in client.welcome.nodes}
-        if by_number:
-            body = wire.MakeBundle((), str(directory), since, int(node_set), can_unpack=True, remote=remote)
-        else:
-            body = wire.MakeBundle(
-                pick(node_set, client.welcome.nodes), str(directory), since, can_unpack=True, remote=remote
-            )
-        reply = expect(await client.ask(body), wire.BundleReply)
+    reply = await _make(settings, node_set, directory, since)
     if reply.packed:
         _unpack(reply, directory)
     if as_json:
@@ -74,7 +101,7 @@ async def _bundle(settings: Settings, node_set: str, directory: Path, since: flo
         for each in reply.left_out:
             note(clean(f"skipped: {each}"))
         note(
-            f"{len(reply.files)} files. Check them before you share them. To read them, run: plasmatui replay "
-            f"{reply.directory}"
+            f"{len(reply.files)} files, which README.txt describes. They include host names, addresses and serial "
+            f"numbers. Check them before you share them. To read them, run: plasmatui replay {reply.directory}"
         )
     return DONE

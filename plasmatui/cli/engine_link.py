@@ -14,6 +14,7 @@ from plasmatui.cli.output import clean, note
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import NOBODY, EngineError, EngineUnreachableError
 from plasmatui.model import wire
+from plasmatui.model.exchange import AskTrace
 from plasmatui.model.node import Node, NodeNote, NodeState
 from plasmatui.model.operation import OperationRecord
 from plasmatui.paths import EnginePaths, engine_paths
@@ -56,7 +57,7 @@ async def engine(settings: Settings, *, read_only: bool = False, notices: bool =
         from plasmatui.client.pipe import connect_remote
 
         client = await connect_remote(remote, kind="cli", read_only=settings.read_only or read_only, start=True)
-        async with _greeted(client, notices=notices):
+        async with _greeted(client, notices=notices, verbose=settings.verbose):
             yield client
         return
     path = settings.engine_inventory()
@@ -71,7 +72,7 @@ async def engine(settings: Settings, *, read_only: bool = False, notices: bool =
         raise
     if notices and (current := engine_paths(path).current()) != path:
         note(f"plasmatui: the link to {clean(str(path))} has changed, and the engine reads {clean(str(current))}")
-    async with _greeted(client, notices=notices):
+    async with _greeted(client, notices=notices, verbose=settings.verbose):
         yield client
 
 
@@ -91,11 +92,15 @@ async def running_engine(settings: Settings, *, read_only: bool = False) -> Engi
 
 
 @contextlib.asynccontextmanager
-async def _greeted(client: EngineClient, *, notices: bool = True) -> AsyncIterator[EngineClient]:
+async def _greeted(client: EngineClient, *, notices: bool = True, verbose: bool = False) -> AsyncIterator[EngineClient]:
     """Print the engine's notices, and close the connection at the end."""
     async with client:
         for notice in client.welcome.notices if notices else ():
             note(f"plasmatui: {clean(notice)}")
+        if verbose:
+            from plasmatui.cli.verbose import follow_trace
+
+            await follow_trace(client)
         yield client
 
 
@@ -124,7 +129,7 @@ class Records:
         engines: returns the engines on other hosts (`policy.shared`).
     """
 
-    ask: Callable[[wire.ListOperations | wire.AskOperationLog | wire.ListAudit], Awaitable[wire.ReplyBody]]
+    ask: Callable[[wire.ListOperations | wire.AskOperationLog | wire.ListAudit | AskTrace], Awaitable[wire.ReplyBody]]
     nodes: Callable[[], tuple[Node, ...]]
     notes: Callable[[str], Awaitable[tuple[NodeNote, ...]]]
     engines: Callable[[], Awaitable[tuple[wire.EngineInfo, ...]]]

@@ -14,6 +14,7 @@ OPTIONS: Final = {
     "-i, --inventory FILE": "The inventory to use, or ssh://HOST/PATH.",
     "--sim [N]": f"Use a simulated rack of N nodes ({SIM_NODES} without a number).",
     "--read-only": "Only look. This client cannot change anything.",
+    "-v, --verbose": "Print requests and their answers on stderr.",
     "--theme NAME": "Theme of the TUI.",
     "--ascii": "Draw with ASCII only.",
     "--no-mouse": "Leave the mouse to the terminal.",

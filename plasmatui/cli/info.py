@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import os
-import platform
 import sys
 from typing import Any
 
 import click
 
-from plasmatui import __version__
 from plasmatui.cli.engine import absent_json, absent_line, ask_status, status_json, status_lines
 from plasmatui.cli.engine_link import run_async
 from plasmatui.cli.failure import DONE, Failure
@@ -19,8 +17,7 @@ from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.paths import config_dir, crash_dir, engine_paths, runtime_root, site_known_hosts, state_root
-
-_PACKAGES = ("textual", "pyghmi", "httpx", "msgspec", "cryptography", "click")
+from plasmatui.trace.versions import installed_versions
 
 
 @click.command()
@@ -28,7 +25,7 @@ _PACKAGES = ("textual", "pyghmi", "httpx", "msgspec", "cryptography", "click")
 @click.pass_obj
 def info(settings: Settings, as_json: bool) -> int:
     """Print versions, paths, and reachable services. Starts nothing."""
-    versions = _versions()
+    versions = installed_versions()
     paths = {
         "config": str(config_dir()),
         "state": str(state_root()),
@@ -71,23 +68,6 @@ def _engine_paths(settings: Settings) -> dict[str, str]:
         "the site's host keys": str(site_known_hosts(engine.inventory)),
         **images,
     }
-
-
-def _versions() -> dict[str, str]:
-    from importlib.metadata import PackageNotFoundError, version
-
-    versions = {
-        "plasmatui": __version__,
-        "protocol": str(wire.PROTOCOL),
-        "python": platform.python_version(),
-        "system": platform.platform(terse=True),
-    }
-    for package in _PACKAGES:
-        try:
-            versions[package] = version(package)
-        except PackageNotFoundError:
-            versions[package] = "not installed"
-    return versions
 
 
 def _engine_json(status: wire.EngineStatus | EngineUnreachableError) -> dict[str, Any]:

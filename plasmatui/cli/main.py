@@ -27,14 +27,19 @@ def cli(
     inventory: Path | None,
     sim: int | None,
     read_only: bool,
+    verbose: bool,
     theme: str | None,
     ascii_only: bool,
     no_mouse: bool,
 ) -> None:
     zone.use_kept()
-    ctx.obj = Settings(inventory, sim, read_only, theme, ascii_only, not no_mouse)
+    ctx.obj = Settings(inventory, sim, read_only, theme, ascii_only, not no_mouse, verbose)
     hints.use(ctx.obj.options)
     if ctx.invoked_subcommand is None:
+        if verbose:
+            raise click.UsageError(
+                "-v needs a command, as in `plasmatui -v power status`. For the version, use --version."
+            )
         from plasmatui.cli.screen import open_screen
 
         ctx.exit(open_screen(ctx.obj))

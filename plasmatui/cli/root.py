@@ -69,6 +69,7 @@ def root_group(action: Callable[..., None] | None = None) -> click.Group:
     )
     @click.option("--sim", type=click.IntRange(1, 5000), metavar="[N]", help=help_.OPTIONS["--sim [N]"])
     @click.option("--read-only", is_flag=True, help=help_.OPTIONS["--read-only"])
+    @click.option("-v", "--verbose", is_flag=True, help=help_.OPTIONS["-v, --verbose"])
     @click.option("--theme", metavar="NAME", help=help_.OPTIONS["--theme NAME"])
     @click.option("--ascii", "ascii_only", is_flag=True, help=help_.OPTIONS["--ascii"])
     @click.option("--no-mouse", is_flag=True, help=help_.OPTIONS["--no-mouse"])

@@ -47,6 +47,7 @@ class Settings:
     theme: str | None = None
     ascii: bool = False
     mouse: bool = True
+    verbose: bool = False
 
     def options(self) -> str:
         """Return the options that choose the engine and its rights as they were given, "" for the default inventory."""

@@ -29,7 +29,7 @@ MEANT: Final = {
 }  # fmt: skip
 """Words of other tools with the command to suggest. They are never run: some would be a guess that stops a machine."""
 
-_ANYWHERE: Final = frozenset({"-i", "--inventory", "--sim", "--read-only"})
+_ANYWHERE: Final = frozenset({"-i", "--inventory", "--sim", "--read-only", "-v", "--verbose"})
 """Options of the program that may also follow the command, unless it has one of that name itself."""
 
 _FOR_MANUAL: Final = frozenset({"-l", "--list", "-k", "--search"})

@@ -27,6 +27,7 @@ from plasmatui.client.errors import EngineUnreachableError as EngineUnreachableE
 from plasmatui.client.errors import OtherVersionError as OtherVersionError
 from plasmatui.client.handshake import FAILURES, ask, read_frame
 from plasmatui.model import wire
+from plasmatui.model.exchange import Exchange
 from plasmatui.model.greeting import Who
 from plasmatui.model.operation import Plan
 from plasmatui.model.rows import Rows
@@ -89,6 +90,7 @@ class EngineClient:
         on_changes: called with each `Changes` (after `Watch`).
         on_console: called with each `ConsoleData` (after `ConsoleOpen`).
         on_logs: called with each `LogLines` (after `FollowLogs`).
+        on_exchange: called with each `Exchange` (after `FollowTrace`).
         on_lost: called once, with the reason, when the connection ends without `close`.
         dismissed: the engine announced its end. Without this, a lost connection means a crash.
     """
@@ -108,6 +110,7 @@ class EngineClient:
         self.on_changes: Callable[[wire.Changes], None] | None = None
         self.on_console: Callable[[wire.ConsoleData], None] | None = None
         self.on_logs: Callable[[wire.LogLines], None] | None = None
+        self.on_exchange: Callable[[Exchange], None] | None = None
         self.on_lost: Callable[[str], None] | None = None
         self.dismissed = False
         self._reader = reader
@@ -292,7 +295,9 @@ class EngineClient:
                 if self.on_lost is not None:
                     self.on_lost(reason)
 
-    def _dispatch(self, message: wire.Item | wire.Reply | wire.Changes | wire.LogLines | wire.ConsoleData) -> None:
+    def _dispatch(
+        self, message: wire.Item | wire.Reply | wire.Changes | wire.LogLines | wire.ConsoleData | Exchange
+    ) -> None:
         if isinstance(message, wire.ConsoleData):
             if self.on_console is not None:
                 self.on_console(message)
@@ -303,6 +308,9 @@ class EngineClient:
         elif isinstance(message, wire.LogLines):
             if self.on_logs is not None:
                 self.on_logs(message)
+        elif isinstance(message, Exchange):
+            if self.on_exchange is not None:
+                self.on_exchange(message)
         elif isinstance(message, wire.Item):
             if (take := self._items.get(message.id)) is not None:
                 take(message.body)

@@ -31,7 +31,7 @@ from plasmatui.cluster.shapes import Json, cleaned, mapping, text
 from plasmatui.cluster.trust import Trust, TrustError
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.secrets import SecretError
-from plasmatui.trace import traced
+from plasmatui.trace import surprises, traced
 
 BODY_LIMIT: Final = 64 * 1024
 LIST_LIMIT: Final = 4 * 1024 * 1024
@@ -371,10 +371,11 @@ def _decoded(data: bytes, node: str, service: str, status: int, *, strict: bool)
         return None
     try:
         found: object = msgspec.json.decode(data)
-    except (msgspec.DecodeError, UnicodeError, RecursionError, ValueError):
+    except (msgspec.DecodeError, UnicodeError, RecursionError, ValueError) as error:
         if status >= 400 or not strict:  # the status is enough
             return None
-        told = f"HTTP {status}, but the answer is not valid JSON"
+        origin = surprises.not_understood(data, str(error), quote=True)
+        told = f"HTTP {status}, but the answer is not valid JSON ({error}){origin}"
         remedy = (
             f"Another program may be listening at that port. Check the port in `services.{service}` of the inventory."
         )

@@ -71,6 +71,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.engine.team.consoles import TeamConsoles
 from plasmatui.engine.team.facts import TeamFacts
 from plasmatui.engine.team.shared_store import open_shared_store
+from plasmatui.engine.trace.keeper import TraceKeeper
 from plasmatui.engine.used_inventory import UsedInventory
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.masked import mask_all, mask_unnamed
@@ -167,7 +168,8 @@ class Engine:
         self._heritage = PreviousEngine(self._memory, self._consoles, self._store, journal, self._tasks.spawn)
         self._marks = MarkRequests(self._store, self._memory)
         self._logs = OperationLogs(paths.operations)
-        self._ledger = JournalLedger(self._store, journal, self._logs, self._touched)
+        self._trace = TraceKeeper(paths, self._logs.add)
+        self._ledger = JournalLedger(self._store, journal, self._logs, self._touched, self._trace.row_changed)
         self._systems = Systems(inventory, paths, self._runs_installer)
         self._belongings = Belongings(self._store, self._memory, self._systems.keys)
         self.files = NodeFiles(
@@ -312,6 +314,7 @@ class Engine:
             watch=self._watch,
             control=self,
             logs=self._logs,
+            trace=self._trace,
             systems=self._systems,
             cluster=lambda: in_use().cluster,
             health=self._health,
@@ -416,6 +419,7 @@ class Engine:
         self._guard.recall()
         self._inventory.say()
         self._logs.start()
+        self._trace.start()
         self._lifecycles.adopt(await self._systems.take_over_keys())
         await self._watch.start()
         await self._backend.start()
@@ -473,6 +477,7 @@ class Engine:
         await self._pending.close()
         await self._runner.close()
         await self._coordinator.close()
+        await self._trace.close()
         await self._logs.close()
         await self._pxe.close()
         await self._metrics.close()

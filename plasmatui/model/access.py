@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from plasmatui.model import past, pxe, requests
 from plasmatui.model.checks import AskCertificates, AskChecks
+from plasmatui.model.exchange import AskTrace, FollowTrace
 from plasmatui.model.operation import Order, RebootOrder, UnknownOrder
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.requests import RequestBody
@@ -49,6 +50,8 @@ REQUEST_ROLES: dict[type, Role] = {
     requests.FollowLogs: Role.VIEWER,
     requests.SearchLogs: Role.VIEWER,
     requests.MakeBundle: Role.ADMIN,  # written as the engine's user, to any directory in the request
+    AskTrace: Role.ADMIN,  # holds what programs have printed as root
+    FollowTrace: Role.ADMIN,
     requests.EnrolNode: Role.ADMIN,
     requests.SilenceParts: Role.ADMIN,  # edits the inventory
     AskChecks: Role.VIEWER,

@@ -7,6 +7,7 @@ from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.boot import BootTimeline, LogLine, SourceState, UnknownClient
 from plasmatui.model.checks import Certificates, CheckAnswer
 from plasmatui.model.event import AuditLine, EventLine
+from plasmatui.model.exchange import Exchanges
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem, Replication, Trend
 from plasmatui.model.node import ConsoleState, Node, NodeState
@@ -48,6 +49,7 @@ class NodeAnswer(msgspec.Struct, frozen=True, tag="node-answer"):
     bios: Bios | None = None
     other_generations: tuple[Generation, ...] = ()  # of other profiles than the system's, whose numbers start again
     restore_policy: RestorePolicy | None = None
+    warning: str = ""  # a part of the answer was not understood
 
 
 class ClientInfo(msgspec.Struct, frozen=True):
@@ -342,6 +344,7 @@ ReplyBody = (
     | PlanChanged
     | OperationReply
     | OperationLog
+    | Exchanges
     | ConsoleOpened
     | ConsoleChunk
     | ConsoleReply

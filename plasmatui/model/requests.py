@@ -4,6 +4,7 @@ import msgspec
 
 from plasmatui.model.boot import LogFilter
 from plasmatui.model.checks import AskCertificates, AskChecks
+from plasmatui.model.exchange import AskTrace, FollowTrace
 from plasmatui.model.operation import Basis, Order, Pace, PaceChoice
 from plasmatui.model.past import PastRequest
 from plasmatui.model.pxe import PxeRequest
@@ -475,6 +476,8 @@ RequestBody = (
     | ReleaseOperation
     | RetryOperation
     | AskOperationLog
+    | AskTrace
+    | FollowTrace
     | ListOperations
     | ListEvents
     | ListAudit

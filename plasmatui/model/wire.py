@@ -2,8 +2,8 @@
 
 A frame is four bytes of length (big endian) and one msgpack value. The client speaks first (`Hello`), the engine
 answers `Welcome` or `Goodbye`. After that the client sends `Request` and `Cancel`; the engine sends, for each request,
-any number of `Item` and exactly one `Reply`, and between them the pushes `Changes`, `LogLines` and `ConsoleData`.
-Requests are defined in `requests.py`, answers and pushes in `answers.py`; this module exports all of them.
+any number of `Item` and exactly one `Reply`, and between them the pushes `Changes`, `LogLines`, `ConsoleData` and
+`Exchange`. This module exports the requests of `requests.py`, and the answers and pushes of `answers.py`.
 """
 
 from typing import TYPE_CHECKING
@@ -12,6 +12,7 @@ import msgspec
 
 from plasmatui.model.answers import *
 from plasmatui.model.checks import *
+from plasmatui.model.exchange import Exchange
 from plasmatui.model.node import Node
 from plasmatui.model.past import *
 from plasmatui.model.protocol import MAX_ANSWER as MAX_ANSWER
@@ -87,7 +88,7 @@ class Reply(msgspec.Struct, frozen=True, tag="reply"):
     problem: Problem | None = None
 
 
-EngineMessage = Item | Reply | Changes | LogLines | ConsoleData | Goodbye
+EngineMessage = Item | Reply | Changes | LogLines | ConsoleData | Exchange | Goodbye
 
 HelloAnswer = Welcome | Goodbye
 
@@ -95,7 +96,7 @@ _encoder = msgspec.msgpack.Encoder()
 
 
 def encode(
-    message: Hello | Welcome | Goodbye | Request | Cancel | Item | Reply | Changes | LogLines | ConsoleData,
+    message: Hello | Welcome | Goodbye | Request | Cancel | Item | Reply | Changes | LogLines | ConsoleData | Exchange,
 ) -> bytes:
     """Return the frame of a message: its length, then its bytes."""
     buffer = bytearray(4)

@@ -14,6 +14,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.nix.turns import HEAP, free_memory, has_room_for_heap
 from plasmatui.text import clean_line
+from plasmatui.trace import surprises
 
 NIX_OLDEST: Final = "2.8"
 """The oldest version that is tested: Debian 12's, with which the lab builds, copies and installs."""
@@ -30,12 +31,15 @@ Version = tuple[int, ...]
 
 
 class OutputError(ValueError):
-    """The output of a program is not of the expected form. The message says what was expected and found."""
+    """The output of a program is not of the expected form. Raise it from the parser's error, which gives the reason."""
 
     def __init__(self, expected: str, found: bytes | str) -> None:
-        text = found.decode("utf-8", "replace") if isinstance(found, bytes) else found
-        shown = clean_line(text.strip().partition("\n")[0], 120)
-        super().__init__(f"expected {expected}, found {shown or 'nothing'}")
+        super().__init__(f"expected {expected}, found {surprises.excerpt(found)}")
+        self._origin = surprises.not_understood(found, f"expected {expected}")
+
+    def __str__(self) -> str:
+        reason = f" ({clean_line(str(self.__cause__), 120)})" if self.__cause__ else ""
+        return f"{self.args[0]}{reason}{self._origin}"
 
 
 def tool_path(inventory: Inventory, environ: Mapping[str, str] | None = None) -> str:

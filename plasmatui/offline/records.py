@@ -13,8 +13,10 @@ from plasmatui.journal.schema import VERSION
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.journal.step_output import output_file, read_page
 from plasmatui.model import wire
+from plasmatui.model.exchange import AskTrace, Exchanges
 from plasmatui.model.node import NodeNote
 from plasmatui.paths import EnginePaths
+from plasmatui.trace.files import read_operation
 
 _notes = msgspec.msgpack.Decoder(tuple[NodeNote, ...])
 
@@ -26,7 +28,9 @@ class StoredRecords:
         self._journal = SqliteJournal(paths.journal)
         self._output = paths.operations
 
-    async def ask(self, body: wire.ListOperations | wire.AskOperationLog | wire.ListAudit) -> wire.ReplyBody:
+    async def ask(self, body: wire.ListOperations | wire.AskOperationLog | wire.ListAudit | AskTrace) -> wire.ReplyBody:
+        if isinstance(body, AskTrace):
+            return Exchanges(read_operation(self._output, body.number))
         if isinstance(body, wire.AskOperationLog):
             return wire.OperationLog(*read_page(output_file(self._output, body.number, body.node), body.offset))
         if isinstance(body, wire.ListAudit):

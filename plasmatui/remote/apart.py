@@ -11,6 +11,7 @@ from plasmatui.model.command import CommandError, Completed
 from plasmatui.remote.batch import run_batch
 from plasmatui.remote.facts import sudo_for_reading
 from plasmatui.text import clean_line, last_lines
+from plasmatui.trace import surprises
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -60,6 +61,7 @@ def why_failed(program: str, done: Completed | None) -> str:
     if done is None:
         return f"{program} did not answer within {TIMEOUT:g} s"
     if done.status == 0:
-        return f"the output of {program} is not understood"
+        origin = surprises.not_understood(done.out, f"the output of {program}")
+        return f"the output of {program} is not understood{origin}"
     last_line = last_lines(done.err or done.out)[-1:]
     return clean_line(": ".join((f"{program} ended with status {done.status}", *last_line)), 200)

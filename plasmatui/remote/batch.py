@@ -40,9 +40,7 @@ class BatchScript(tuple[str, ...]):
     """The command that runs a batch. It prints its random `marker` after each program."""
 
     marker = ""
-
-    def without_marker(self) -> tuple[str, ...]:
-        return tuple(word.replace(self.marker, "end") for word in self)
+    programs: Sequence[Sequence[str]] = ()
 
 
 async def ask_batch(
@@ -74,7 +72,7 @@ async def run_batch(
         for argv in programs
     )
     command = BatchScript(("sh", "-c", script))
-    command.marker = end
+    command.marker, command.programs = end, programs
     begun = len(programs)
     try:
         with sent.listening(None):  # the audit gets the programs, not the script around them

@@ -14,6 +14,7 @@ from plasmatui.paths import lock
 from plasmatui.remote.answers import errors_of, script, until_answered
 from plasmatui.remote.asking import ask
 from plasmatui.text import clean_line
+from plasmatui.trace import surprises
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -86,7 +87,8 @@ def facts_of(node: str, ran: Completed) -> tuple[Identity, SystemFacts]:
     output = ran.out.decode(errors="replace")
     if (found := parse_facts(output, time.time())) is None:
         shown = clean_line(errors_of(ran) or output, 120)
-        raise CommandError("command-failed", f"{node}: what it runs cannot be read: {shown or 'no output'}")
+        origin = surprises.not_understood(ran.out, "a part is missing")
+        raise CommandError("command-failed", f"{node}: what it runs cannot be read: {shown or 'no output'}{origin}")
     return found
 
 

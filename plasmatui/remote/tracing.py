@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from functools import lru_cache
 
 from plasmatui.remote.batch import BatchScript
 from plasmatui.remote.channel import Collected, Output
@@ -16,9 +18,8 @@ async def traced_program(node: str, argv: Sequence[str], output: Output, *, has_
     """Record a program with what it has printed, even if it does not end. The caller sets the record's status."""
     collected = output if isinstance(output, Collected) else None
     batch = argv if isinstance(argv, BatchScript) else None
-    with traced.ssh(
-        node, batch.without_marker() if batch else argv, is_private=has_input or collected is None
-    ) as record:
+    command = _joined(tuple(map(tuple, batch.programs))) if batch else argv
+    with traced.ssh(node, command, is_private=has_input or collected is None) as record:
         try:
             yield record
         finally:
@@ -26,3 +27,9 @@ async def traced_program(node: str, argv: Sequence[str], output: Output, *, has_
                 record.answered(record.status, collected.out, collected.err)
         if batch and collected and record.status == 0:
             record.is_redundant = batch.marker.encode() in collected.out  # `run_batch` records each program
+
+
+@lru_cache(maxsize=32)
+def _joined(programs: tuple[tuple[str, ...], ...]) -> tuple[str, ...]:
+    """Return a batch without its random marker, so that repetitions are recognised."""
+    return ("sh", "-c", "; ".join(map(shlex.join, programs)))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -62,6 +63,7 @@ class Record(msgspec.Struct, gc=False):
     end: float = 0.0
     count: int = 1
     is_redundant: bool = False
+    is_warning: bool = False  # its problem also goes to the operation's log
 
     def __enter__(self) -> Self:
         self.begin = time.time()
@@ -78,13 +80,14 @@ class Record(msgspec.Struct, gc=False):
             self.errors = errors[-MAX_ERRORS:]
 
     def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
-        if self.is_redundant:
+        if self.is_redundant or not _listeners:
             return
         if error is not None:
             self.problem = self._describe(error)
         self.end = time.time()
         self.cause = current_cause()
         self.node = self.node or self.cause.node
+        _recent.append(self)
         publish(self)
 
     def _describe(self, error: BaseException) -> str:
@@ -99,13 +102,18 @@ class Record(msgspec.Struct, gc=False):
 Listener = Callable[[Record], None]
 
 
-class _Scope(msgspec.Struct):
+class Scope(msgspec.Struct):
+    """`warning`: about the last answer in this scope that was tolerated, but not understood."""
+
     cause: Cause
+    outer: Scope | None
+    warning: str = ""
 
 
-_scope: ContextVar[_Scope | None] = ContextVar("trace scope", default=None)
+_scope: ContextVar[Scope | None] = ContextVar("trace scope", default=None)
 _withheld: ContextVar[str] = ContextVar("trace label", default="")
 _listeners: dict[Listener, asyncio.AbstractEventLoop] = {}
+_recent: deque[Record] = deque(maxlen=48)  # more than the programs of one batch
 
 
 def subscribe(listener: Listener) -> None:
@@ -115,12 +123,33 @@ def subscribe(listener: Listener) -> None:
 
 def unsubscribe(listener: Listener) -> None:
     _listeners.pop(listener, None)
+    if not _listeners:
+        _recent.clear()
 
 
 def publish(record: Record) -> None:
+    try:
+        running = asyncio.get_running_loop()
+    except RuntimeError:  # a parser in a thread
+        return
     for listener, loop in tuple(_listeners.items()):
-        if loop is asyncio.get_running_loop():
+        if loop is running:
             listener(record)
+
+
+def recent() -> list[Record]:
+    """Return the last few records that have the caller's cause, the newest first."""
+    cause = current_cause()
+    same = (cause.client, cause.operation, cause.node)  # a step's result may be parsed after it
+    return [
+        each for each in reversed(_recent.copy()) if (each.cause.client, each.cause.operation, each.cause.node) == same
+    ]
+
+
+def warn(message: str) -> None:
+    scope = _scope.get()
+    while scope is not None:
+        scope.warning, scope = message, scope.outer
 
 
 def current_cause() -> Cause:
@@ -129,12 +158,12 @@ def current_cause() -> Cause:
 
 
 @contextmanager
-def caused_by(cause: Cause) -> Iterator[None]:
+def caused_by(cause: Cause) -> Iterator[Scope]:
     """Attribute the exchanges of the enclosed code, and of the tasks that it starts."""
-    scope = _Scope(cause)
+    scope = Scope(cause, _scope.get())
     token = _scope.set(scope)
     try:
-        yield
+        yield scope
     finally:
         scope.cause = MONITORING  # for tasks that outlive the block, such as a session's keep-alive
         _scope.reset(token)

@@ -33,14 +33,14 @@ _PRIVATE_OUTPUT: Final = re.compile(
     re.VERBOSE,
 )
 _FILE_READER: Final = re.compile(r"(?<![\w=.-])(cat|head|tail|grep|sed|awk|dd|od|tar|base64)\s")
-_PATH: Final = re.compile(r"(?<![\w*}])/[\w.][^\s'\";|&)]*")
+_PATH: Final = re.compile(r"(?<![\w*}])(?<!\w\")/[\w.]{2}[^\s'\";|&)]*")
 _PUBLIC_PATH: Final = re.compile(
-    r"/proc/|/sys/(?!fs/pstore)|/dev/null|(/usr)?/s?bin\b|/etc/(os-release|resolv\.conf|NIXOS)"
-    r"|/run/systemd/(resolve|netif|inhibit|container)|/run/(current|booted)-system$|/nix/var/nix/profiles/system$"
+    r"/proc/|/sys\b(?!/fs/pstore)|/dev/null|(/usr)?/s?bin\b|/etc/(os-release|resolv\.conf|NIXOS)"
+    r"|/run/systemd/(resolve|netif|inhibit|container)|(/run/(current|booted)-system|/nix/var/nix/profiles)(?!.*/etc/)"
 )
 
 _PUBLIC_API: Final = re.compile(
-    r"/health|/admin/(cluster|member)|/v1/(status|operator)/|/v3/(cluster/|maintenance/(status|alarm|transfer))"
+    r"/health|/api/backend|/admin/(cluster|member)|/v1/(status|operator)/|/v3/(cluster/|maintenance/(status|alarm|transfer))"
 )
 """Health and membership. Other requests to services carry the site's data, accounts or tokens."""
 
@@ -105,7 +105,7 @@ def _reads_private_file(command: str) -> bool:
 @lru_cache(maxsize=256)
 def _raw_command(netfn: int, command: int, data: bytes) -> str:
     """Return the request as the arguments of ipmitool."""
-    return "raw " + " ".join(f"0x{byte:02x}" for byte in (netfn, command, *data))
+    return "raw 0x" + (bytes((netfn, command)) + data).hex(" ").replace(" ", " 0x")
 
 
 def _has_secret(body: Mapping[str, object]) -> bool:

@@ -17,6 +17,7 @@ from plasmatui.model.command import CommandError, Completed, shown
 from plasmatui.nix.programs import run_local
 from plasmatui.nix.tools import tool_path
 from plasmatui.text import clean_line, last_lines
+from plasmatui.trace import surprises
 from plasmatui.workloads.workload import Unreadable, WorkloadError
 
 if TYPE_CHECKING:
@@ -118,7 +119,8 @@ class Programs:
     def not_understood(self, argv: Sequence[str], why: str) -> WorkloadError:
         """Return the error for an answer of an unknown form."""
         text = f"{self._service.name}: the answer of {shown(argv)} is not understood: {clean_line(why, 160)}"
-        return WorkloadError(text, f"Try it by hand: `{self.shown(*argv)}`.", lasting=True)
+        report = surprises.how_to_report(next(iter(self._via), ""))
+        return WorkloadError(text, f"Try it by hand: `{self.shown(*argv)}`. {report}.", lasting=True)
 
     @property
     def _where(self) -> str:

@@ -12,6 +12,7 @@ from plasmatui.bmc.ipmi.rmcp import APP, CHASSIS, INVALID_COMMAND, INVALID_FIELD
 from plasmatui.bmc.ipmi.session import DEVICE_ID
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.quirks import NO_BOOT_MODE, TEMPORARY_CODES, UEFI_DISK, Quirk
+from plasmatui.trace import surprises
 
 log = logging.getLogger(__name__)
 
@@ -126,7 +127,8 @@ class BootOptions:
             return None
         data = self._bmc.checked(reply, CHASSIS, _GET, "boot options")
         if len(data) < 4:
-            raise self._bmc.error("rejected", "gives boot flags that are too short")
+            origin = surprises.not_understood(data, "too short")
+            raise self._bmc.error("rejected", f"gives boot flags that are too short ({data.hex(' ')}){origin}")
         if data[1] & 0x80:  # the parameter itself is marked invalid or locked
             return bytes(5)
         return data[2:7]

@@ -22,13 +22,14 @@ from pyghmi.ipmi import command as pyghmi_command
 from pyghmi.ipmi import events as pyghmi_events
 from pyghmi.ipmi import fru as pyghmi_fru
 
-from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import pyghmi_fixes
 from plasmatui.bmc.ipmi.rmcp import INVALID_COMMAND, NO_PRIVILEGE, Reply, code_text
 from plasmatui.bmc.readings import empty_bay, told_apart, unreadable
 from plasmatui.model.bmc import FruField, SelEntry, SensorReading
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 from plasmatui.text import clean_line
+from plasmatui.trace import surprises
 
 THREADS: Final = 32
 """Readings at the same time. They mostly wait for their BMCs; with few threads, some slow BMCs delay all others."""
@@ -77,6 +78,8 @@ _pool: ThreadPoolExecutor | None = None
 
 class Commander(Protocol):
     """The part of the controller that this module needs."""
+
+    target: BmcTarget
 
     async def command(
         self,
@@ -260,6 +263,8 @@ class Helpers:
                 reason = clean_line(str(error), LONGEST_FIELD) or type(error).__name__
                 if session.code in INVALID_COMMAND:
                     raise self._bmc.error("unsupported", f"has no {what}: {reason}") from error
+                if session.code not in TEMPORARY_CODES:
+                    reason += f". {surprises.how_to_report(self._bmc.target.node)}"
                 refused = self._bmc.error("rejected", f"answers with {what} that cannot be read: {reason}")
                 raise BmcError(refused.id, refused.message, temporary=session.code in TEMPORARY_CODES) from error
             finally:

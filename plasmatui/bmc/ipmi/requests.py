@@ -34,6 +34,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 from plasmatui.model.words import Power, PowerAction
+from plasmatui.trace import surprises
 
 if TYPE_CHECKING:
     from plasmatui.bmc.ipmi.decoders import Helpers
@@ -153,7 +154,7 @@ class IpmiRequests(ABC):
         reply = await self.command(CHASSIS, _STATUS)
         data = self.checked(reply, CHASSIS, _STATUS, "chassis status")
         if not data:
-            raise self.error("rejected", "gives an empty chassis status")
+            raise self.error("rejected", f"gives an empty chassis status{surprises.not_understood(data, 'empty')}")
         return data
 
     async def order_power(self, action: PowerAction) -> str:

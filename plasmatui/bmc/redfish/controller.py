@@ -32,6 +32,7 @@ from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.quirks import NO_BOOT_OVERRIDE, USB_CD
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
+from plasmatui.trace.surprises import excerpt
 
 T = TypeVar("T")
 
@@ -479,6 +480,9 @@ class RedfishController:
                 self._path = ""  # its id has changed: search for it the next time
             raise
         found = parse.system(self._path, answer.match, answer.body)
+        if found.power is Power.UNKNOWN:
+            state = excerpt(json.dumps(answer.body.get("PowerState")))
+            self._http.tolerate(self._path, f"the PowerState {state} is not understood")
         if known is not None and known.reset_types and not found.reset_types:
             found = replace(found, reset_types=known.reset_types, action_info="")
         if self._on_progress and known is not None and found.progress not in ("", known.progress):

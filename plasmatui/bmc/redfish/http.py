@@ -32,7 +32,7 @@ from plasmatui.bmc.retries import HTTP_TIMEOUT
 from plasmatui.model.command import CommandError
 from plasmatui.model.quirks import IN_POST_MESSAGE, PASSWORD_CHANGE_MESSAGES, TEMPORARY_MESSAGES, TEMPORARY_STATUS
 from plasmatui.text import clean_line
-from plasmatui.trace import traced
+from plasmatui.trace import surprises, traced
 from plasmatui.trace.recording import Keep, Record, withheld
 
 PORT: Final = 443
@@ -353,7 +353,9 @@ class RedfishHttp:
         except (ValueError, RecursionError) as error:
             if response.status_code >= 300 or method != "GET":  # the status is enough
                 return answer
-            raise BmcError("rejected", f"{what}: the answer is not valid JSON ({error})") from error
+            raise self._not_understood(
+                f"{what}: the answer is not valid JSON ({error}): {surprises.excerpt(data)}"
+            ) from error
         return Answer(response.status_code, parse.part(decoded), response.headers)
 
     async def _shown(self) -> str:
@@ -362,7 +364,7 @@ class RedfishHttp:
     async def _read(self, response: httpx.Response, what: str) -> bytes:
         encoding = response.headers.get("content-encoding", "identity").lower()
         if encoding not in ("identity", "gzip"):
-            raise BmcError("rejected", f"{what}: the answer is compressed with {clean_line(encoding, 40)}")
+            raise self._not_understood(f"{what}: the answer is compressed with {clean_line(encoding, 40)}")
         unpacker = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16) if encoding == "gzip" else None
         data = bytearray()
         try:
@@ -371,7 +373,7 @@ class RedfishHttp:
                 if len(data) > BODY_LIMIT:
                     raise BmcError("rejected", f"{what}: the answer is longer than {BODY_LIMIT // 1024**2} MB")
         except zlib.error as error:
-            raise BmcError("rejected", f"{what}: the answer is damaged: {error}") from None
+            raise self._not_understood(f"{what}: the answer is damaged: {error}") from None
         except (httpx.RemoteProtocolError, httpx.NetworkError):
             # The status of an error is enough. iDRAC 8 cuts off its answer to an expired token (check_redfish 90).
             if response.status_code < 400:
@@ -379,6 +381,14 @@ class RedfishHttp:
         return bytes(data)
 
     # --- what went wrong ---------------------------------------------------------------------------------------
+
+    def tolerate(self, path: str, problem: str) -> None:
+        """Report that a part of the resource which was just read is not understood."""
+        message = self._not_understood(f"{self.where}: GET {clean_line(path, 120)}: {problem}").message
+        surprises.tolerated(self._target.node, f"GET {path}", message)
+
+    def _not_understood(self, message: str) -> BmcError:
+        return BmcError("rejected", f"{message}. Try `driver: ipmi`. {surprises.how_to_report(self._target.node)}")
 
     def _network_error(self, error: BaseException, what: str) -> BmcError | _DroppedError:
         """Return the error for a request that failed in the network, from the exception or the system error behind
@@ -398,7 +408,7 @@ class RedfishHttp:
         ended = isinstance(error, httpx.RemoteProtocolError) and _ENDED.search(str(error))
         if ended or isinstance(error, httpx.NetworkError):
             return _DroppedError()
-        return BmcError("rejected", f"{what}: the answer is not valid HTTP: {clean_line(str(error), 120)}")
+        return self._not_understood(f"{what}: the answer is not valid HTTP: {clean_line(str(error), 120)}")
 
     def _may_be_old(self, error: BaseException) -> bool:
         """Whether a handshake failed that may succeed with `tls: legacy`. Some old servers just close the

@@ -42,6 +42,9 @@ async def _ask_nodes(settings: Settings, what: str, node_set: str, who: str) -> 
                 live.show(f"{len(answers)} of {len(names)} {who} answered")
         finally:
             live.clear()
+    for answer in answers.values():
+        if answer.warning:
+            note(clean(answer.warning))
     silent = wire.Problem("timeout", "the engine gave no answer for this node")
     return {name: answers.get(name) or wire.NodeAnswer(name, silent) for name in names}
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import socket
 import time
 
@@ -19,7 +20,9 @@ from plasmatui.cli.output import clean, coloured, note, print_json, result, tabl
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.ops_acts import cancel, hold, release, resume, retry
 from plasmatui.cli.show.ops_log import log
+from plasmatui.cli.verbose import failed_exchanges, print_exchange
 from plasmatui.model import wire
+from plasmatui.model.exchange import Exchange
 from plasmatui.model.operation import OperationRecord, OperationSummary
 from plasmatui.model.rows import brief
 from plasmatui.report import pending
@@ -105,18 +108,24 @@ def _row(operation: OperationSummary) -> tuple[str, ...]:
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def show(settings: Settings, number: int, as_json: bool) -> int:
-    """Show every step of operation NUMBER, and what it waits for."""
-    record = run_async(_show(settings, number))
+    """Show every step of operation NUMBER, and what it waits for.
+
+    With -v, also print the requests and answers of its failed steps.
+    """
+    record, exchanges = run_async(_show(settings, number))
     if as_json:
         print_json({"operation": operation_json(record, steps=True)})
     else:
         result(coloured(operation_lines(record)))
+    for exchange in exchanges:
+        print_exchange(exchange)
     return DONE
 
 
-async def _show(settings: Settings, number: int) -> OperationRecord:
-    async with records(settings, resume=True) as past:
-        return await one_operation(past, number)
+async def _show(settings: Settings, number: int) -> tuple[OperationRecord, tuple[Exchange, ...]]:
+    async with records(dataclasses.replace(settings, verbose=False), resume=True) as past:
+        record = await one_operation(past, number)
+        return record, await failed_exchanges(past, number) if settings.verbose else ()
 
 
 @ops.command(name="follow")

@@ -77,6 +77,7 @@ class _Body(msgspec.Struct, frozen=True):
     node: str = ""
     power: Power | None = None
     problem: _Error | None = None
+    warning: str = ""
 
 
 class _Message(msgspec.Struct, frozen=True):
@@ -122,6 +123,9 @@ def quick(settings: Settings, node_set: str, as_json: bool) -> int | None:
     hints.use(settings.options)
     for notice in welcome.notices:
         sys.stderr.write(hints.pasteable(f"plasmatui: {clean(notice)}\n"))
+    for answer in answers.values():
+        if answer.warning:
+            sys.stderr.write(hints.pasteable(f"{clean(answer.warning)}\n"))
     text, code = report({name: answers[name] for name in names}, as_json)
     sys.stdout.write(f"{text}\n")
     sys.stdout.flush()

@@ -2,7 +2,7 @@
 
 The layout is the one that `plasmatui replay` reads: `bundle.yaml`, logs in their own formats with their original lines,
 consoles as raw bytes with a timing file. Beside them stand `events.json`, `timelines.json`, `operations.json` and what
-operations printed, for people.
+operations printed, for people, and the trace, stack traces and versions, for maintainers.
 """
 
 from __future__ import annotations
@@ -19,12 +19,39 @@ import msgspec
 import yaml
 
 from plasmatui.engine.bundle.redact import Redactor
+from plasmatui.engine.trace.masked import masked
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
+from plasmatui.model.exchange import Exchange
 from plasmatui.model.node import Node
 from plasmatui.model.operation import OperationRecord
+from plasmatui.trace.files import TRACE_FILE, encode
+from plasmatui.trace.lines import exchange_text
+from plasmatui.trace.versions import installed_versions
 
 MANIFEST = "bundle.yaml"
+
+_README = """\
+This is a plasmatui bundle. Review it before you share it.
+
+It contains host and user names, IP and MAC addresses, serial numbers, and paths.
+Known secrets, and text that looks like one, are replaced by stars. Logs, consoles and
+operation-*.log may hold other secrets that a machine or your own commands have printed.
+
+bundle.yaml       the nodes with their addresses, and what was skipped
+trace.txt         recent requests to nodes, BMCs, services and nix, with their answers
+trace.jsonl       the same, for tests
+stacks.txt        where plasmatui has failed internally, without any values
+versions.json     versions of plasmatui and its libraries; each BMC's model and firmware
+operations.json   the operations on these nodes, and who ran them
+operation-*.log   what their steps have printed, including hooks and `reboot --run`
+events.json       what happened to the nodes
+timelines.json    their boots
+console-*         their serial consoles
+NN-*.log          the logs of the boot servers
+
+Files that would be empty may be missing. `plasmatui replay DIR` explains the boots.
+"""
 
 
 class BundleLog(msgspec.Struct, frozen=True):
@@ -62,6 +89,9 @@ class BundleContent(msgspec.Struct, frozen=True):
     operations: tuple[OperationRecord, ...] = ()
     prints: tuple[BundlePrint, ...] = ()
     left_out: tuple[str, ...] = ()
+    exchanges: tuple[Exchange, ...] = ()
+    stacks: str = ""
+    bmcs: dict[str, dict[str, str]] = {}
 
 
 def write_bundle(directory: Path, content: BundleContent, redactor: Redactor) -> tuple[str, ...]:
@@ -91,11 +121,23 @@ def write_bundle(directory: Path, content: BundleContent, redactor: Redactor) ->
     writer.json("timelines.json", content.timelines)
     if content.operations:
         writer.json("operations.json", content.operations)
+    _write_diagnostics(writer, content, redactor)
     nodes = {node.name: _identity(node) for node in content.nodes}
     left_out = {"left_out": list(content.left_out)} if content.left_out else {}
     manifest = redactor.tree({"version": 1, "nodes": nodes, "files": writer.files, **left_out})
     writer.write(MANIFEST, yaml.safe_dump(manifest, sort_keys=False, allow_unicode=True).encode())
     return tuple(writer.written)
+
+
+def _write_diagnostics(writer: _Writer, content: BundleContent, redactor: Redactor) -> None:
+    writer.write("README.txt", _README.encode())
+    versions = redactor.tree({"versions": installed_versions(), "bmcs": content.bmcs})
+    writer.write("versions.json", json.dumps(versions, indent=1).encode() + b"\n")
+    if content.stacks:
+        writer.file("stacks.txt", content.stacks.encode())
+    if exchanges := [masked(each, redactor) for each in content.exchanges]:
+        writer.write(TRACE_FILE, encode(exchanges))
+        writer.write("trace.txt", "".join(f"{exchange_text(each)}\n" for each in exchanges).encode())
 
 
 def pack_bundle(content: BundleContent, redactor: Redactor) -> tuple[tuple[str, ...], tuple[bytes, ...]]:

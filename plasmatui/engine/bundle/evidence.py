@@ -12,9 +12,11 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.engine.boots.watch import WatchHub
 from plasmatui.engine.bundle.bundles import BundleConsole, BundleContent, BundleLog, BundlePrint
+from plasmatui.engine.bundle.diagnostics import Query, with_diagnostics
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.operations.step_logs import OperationLogs
 from plasmatui.engine.state.store import Store
+from plasmatui.engine.trace.keeper import TraceKeeper
 from plasmatui.journal.journal import Journal
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
@@ -27,6 +29,9 @@ if TYPE_CHECKING:
 
 DAY = 86400.0
 """Default time span of a bundle in seconds."""
+
+BEFORE = 60.0
+"""Seconds before an operation that its bundle also covers."""
 
 LINES = 200_000
 """Most lines of one log. Here and below, the newest are kept."""
@@ -41,13 +46,22 @@ class Collector:
     """Collects evidence from all parts of the engine."""
 
     def __init__(
-        self, hub: WatchHub, consoles: ConsoleHub, store: Store, journal: Journal, logs: OperationLogs
+        self,
+        hub: WatchHub,
+        consoles: ConsoleHub,
+        store: Store,
+        journal: Journal,
+        logs: OperationLogs,
+        trace: TraceKeeper,
+        query: Query,
     ) -> None:
         self._hub = hub
         self._consoles = consoles
         self._store = store
         self._journal = journal
         self._logs = logs
+        self._trace = trace
+        self._query = query
 
     async def collect(self, nodes: tuple[str, ...], since: float) -> BundleContent:
         """Collect the evidence about `nodes` since a time (Unix seconds, 0: a day ago)."""
@@ -66,17 +80,18 @@ class Collector:
             events += [line for line in told if line.wall >= since]
             if len(told) == EVENTS and told[-1].wall >= since:
                 left_out.append(f"{node}: events before the last {EVENTS}")
-        operations = await self._operations(nodes, since)
-        return BundleContent(
+        operations = await operations_of(self._journal, nodes, since)
+        content = BundleContent(
             tuple(self._store.nodes[node] for node in nodes),
             tuple(log for log in logs if log.lines),
             tuple(consoles),
             tuple(timelines),
             tuple(events),
             operations,
-            tuple([printed async for printed in self._prints(nodes, operations)]),
+            tuple([printed async for printed in prints_of(self._logs, operations)]),
             tuple(left_out),
         )
+        return await with_diagnostics(content, since, self._trace, self._query)
 
     async def _of_consoles(
         self, nodes: tuple[str, ...], since: float, left_out: list[str]
@@ -88,24 +103,24 @@ class Collector:
             if data:
                 yield BundleConsole(node, data, stamps)
 
-    async def _operations(self, nodes: tuple[str, ...], since: float) -> tuple[OperationRecord, ...]:
-        """Return the operations that involve the nodes, without their parts for other nodes."""
-        found = []
-        for record in await self._journal.operations(OPERATIONS, nodes=frozenset(nodes)):
-            if record.nodes and (not record.end or record.end >= since):
-                found.append(replace(record, size=len(record.nodes), tally=None))
-        return tuple(found)
 
-    async def _prints(
-        self, nodes: tuple[str, ...], operations: tuple[OperationRecord, ...]
-    ) -> AsyncIterator[BundlePrint]:
-        for record in operations:
-            for each in record.nodes:
-                offset, text = 0, ""
-                while (page := await self._logs.read(record.number, each.node, offset))[1]:
-                    offset, text = page[0], text + page[1]
-                if text:
-                    yield BundlePrint(record.number, each.node, text)
+async def operations_of(journal: Journal, nodes: tuple[str, ...], since: float) -> tuple[OperationRecord, ...]:
+    """Return the operations that involve the nodes, without their parts for other nodes."""
+    found = []
+    for record in await journal.operations(OPERATIONS, nodes=frozenset(nodes)):
+        if record.nodes and (not record.end or record.end >= since):
+            found.append(replace(record, size=len(record.nodes), tally=None))
+    return tuple(found)
+
+
+async def prints_of(logs: OperationLogs, operations: tuple[OperationRecord, ...]) -> AsyncIterator[BundlePrint]:
+    for record in operations:
+        for each in record.nodes:
+            offset, text = 0, ""
+            while (page := await logs.read(record.number, each.node, offset))[1]:
+                offset, text = page[0], text + page[1]
+            if text:
+                yield BundlePrint(record.number, each.node, text)
 
 
 async def _log(feed: LogFeed, nodes: Iterable[str], since: float, hub: WatchHub, left_out: list[str]) -> BundleLog:

@@ -29,6 +29,7 @@ from plasmatui.model.words import Health, Power
 from plasmatui.operations.runner.ports import Depth, Machines
 from plasmatui.operations.runner.usage import answering
 from plasmatui.remote.facts import read_facts
+from plasmatui.trace.surprises import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -69,6 +70,8 @@ INTERVAL: Final = 5.0
 
 LAG: Final = 30.0
 """Seconds after a power-off during which the last check of a node's services may still be from before it."""
+
+_BMC_CHECK = "which machine the BMC belongs to"
 
 
 class Survey:
@@ -121,6 +124,7 @@ class Survey:
             task = self._spawn(node, "bmc False", lambda: self._read_bmc(node, full=False))
             await _within(SLOW, [task])
             if not task.done():
+                check_skipped(node, _BMC_CHECK, f"no answer within {SLOW:g} s")
                 return
 
     def _ask_voters(self, depth: Depth) -> list[asyncio.Task[None]]:
@@ -361,7 +365,9 @@ class Survey:
                 self._connecting.pop(node, None)
                 if not keep:
                     host.disconnect()
-        except CommandError:
+        except CommandError as error:
+            if not self._is_off(node):
+                check_skipped(node, "which machine answers on SSH", error.fault)
             return False
         if route == self._route(node):
             self._store.tell(node, "ssh", seen)
@@ -405,6 +411,7 @@ class Survey:
         try:
             reading = await self._machines.controller(node).identity(full=full)
         except BmcError as error:
+            check_skipped(node, _BMC_CHECK, error.message)
             session, lost = (*self._session(node), full), error.id in ("timeout", "bmc-reset")
             if error.id in ("unsupported", "rejected") or (lost and self._unanswered.get(node) == session):
                 self._sessions[node] = session  # it is there, and does not tell

@@ -27,13 +27,22 @@ class JournalLedger:
 
     Args:
         on_touch: called when an operation took or released a node.
+        on_row: called with each new state of a node's row.
     """
 
-    def __init__(self, store: Store, journal: Journal, logs: OperationLogs, on_touch: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        store: Store,
+        journal: Journal,
+        logs: OperationLogs,
+        on_touch: Callable[[], None],
+        on_row: Callable[[int, NodeRecord], None] = lambda *_: None,
+    ) -> None:
         self._store = store
         self._journal = journal
         self._logs = logs
         self._on_touch = on_touch
+        self._on_row = on_row
         self._usual: dict[tuple[str, str], float] = {}
 
     async def intent(self) -> bool:
@@ -58,6 +67,7 @@ class JournalLedger:
     def row(self, number: int, index: int, row: NodeRecord) -> None:
         self._journal.put_row(number, index, row)
         self._logs.changed(number, row)
+        self._on_row(number, row)
         self._store.row(number, row)
 
     def progress(self, number: int, row: NodeRecord) -> None:

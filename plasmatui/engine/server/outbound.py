@@ -49,6 +49,10 @@ class Outbound:
     def slow(self) -> bool:
         return self._queued + self._transport.get_write_buffer_size() > SLOW
 
+    @property
+    def full(self) -> bool:
+        return not self._room.is_set()
+
     def message(self, frame: bytes) -> None:
         """Queue an answer. Answers are never dropped; call `room` first to limit them."""
         self._queue.append(frame)

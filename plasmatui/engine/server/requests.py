@@ -31,6 +31,8 @@ from plasmatui.engine.shells import ShellRequests
 from plasmatui.engine.state.marks import MarkRequests
 from plasmatui.engine.state.past import PastRequests
 from plasmatui.engine.state.store import Store
+from plasmatui.engine.trace.keeper import TraceKeeper
+from plasmatui.engine.trace.requests import TraceRequests
 from plasmatui.journal.journal import Journal
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_request
@@ -39,6 +41,7 @@ from plasmatui.model.words import Role
 from plasmatui.operations.kinds import word_of
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.text import clean_line
+from plasmatui.trace.recording import caused_by, current_cause
 
 MAX_LINES = 10_000
 """Most lines or records in one answer."""
@@ -131,6 +134,7 @@ class RequestHandler:
         watch: WatchHub,
         control: Control,
         logs: OperationLogs,
+        trace: TraceKeeper,
         systems: Systems,
         cluster: Callable[[], str],
         checks: ChecksRequests,
@@ -153,8 +157,9 @@ class RequestHandler:
         self._control = control
         self._systems = systems
         self._marks = marks
+        self._trace = TraceRequests(trace)
         self._watch_requests = WatchRequests(
-            store, watch, journal, Collector(watch, consoles, store, journal, logs), control
+            store, watch, journal, Collector(watch, consoles, store, journal, logs, trace, bmcs.query), control
         )
         self._operation_requests = OperationRequests(
             store, runner, withheld, journal, logs, marks, cluster, control.refresh, pending, failed, control.files
@@ -181,6 +186,7 @@ class RequestHandler:
             wire.CommandInput: commands.pass_input,
             wire.SilenceParts: silencing.answer,
             **marks.handlers,
+            **self._trace.handlers,
             **self._operation_requests.handlers,
             **checks.handlers,
             **pxe.handlers,
@@ -198,7 +204,7 @@ class RequestHandler:
             raise ProblemError("read-only", "this client was started with --read-only, so it cannot change anything")
         if isinstance(body, _MAY_SHOW_SECRETS):
             self._control.mask_new_secrets()
-        return await self._handlers[type(body)](session, number, body)
+        return await self._trace.attributed(session, body, self._handlers[type(body)](session, number, body))
 
     def _check_role(self, session: Session, body: wire.RequestBody) -> None:
         needed = role_of_request(body)
@@ -220,6 +226,7 @@ class RequestHandler:
         permissions are released."""
         self._consoles.leave_all(session.id.number)
         self._watch_requests.left(session)
+        self._trace.left(session)
         self._operation_requests.left(session)
 
     # --- state ----------------------------------------------------------------------------------------------------
@@ -242,9 +249,10 @@ class RequestHandler:
         asked = self._systems if what in SYSTEM_QUERIES else self._bmcs
 
         async def one(node: str) -> None:
-            answer = await asked.query(node, what)
+            with caused_by(current_cause()) as scope:
+                answer = await asked.query(node, what)
             await session.outbound.room()
-            session.item(number, answer)
+            session.item(number, msgspec.structs.replace(answer, warning=scope.warning))
 
         nodes = self._known(body.nodes)
         async with asyncio.TaskGroup() as group:

@@ -12,7 +12,7 @@ from plasmatui.engine.boots.log_lines import shown, store_filter
 from plasmatui.engine.boots.old_logs import read_old
 from plasmatui.engine.boots.watch import WatchHub
 from plasmatui.engine.bundle.bundles import pack_bundle, write_bundle
-from plasmatui.engine.bundle.evidence import Collector
+from plasmatui.engine.bundle.evidence import BEFORE, Collector
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.server.session import Session
@@ -26,9 +26,6 @@ MAX_PAGE = 2000
 """Most lines in one page."""
 
 MAX_BOOTS = 100
-
-BEFORE = 60.0
-"""Seconds before an operation that its bundle also covers."""
 
 MAX_HITS = 100_000
 

@@ -34,7 +34,9 @@ from plasmatui.operations.members import service_pause
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.apart import why_failed
 from plasmatui.text import clean_line, last_lines
+from plasmatui.trace.surprises import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -169,7 +171,9 @@ async def _check(work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents:
         needed = sum(each.bytes for each in contents.values())
         ran = await host.run(("df", "-B1", "--output=avail", "--", parent), limit=LIMIT)
         word = ran.out.decode(errors="replace").split()[-1:]
-        if word and word[0].isdigit() and int(word[0]) < needed + MARGIN:
+        if not (word and word[0].isdigit()):
+            check_skipped(work.node, f"the free space in {parent}", why_failed("df", ran))
+        elif int(word[0]) < needed + MARGIN:
             text = (
                 f"{work.node}: the data needs {units.size(needed)}, but {parent} has only {units.size(int(word[0]))} "
                 "free"

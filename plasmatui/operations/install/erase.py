@@ -26,6 +26,7 @@ from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.trace.surprises import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -332,7 +333,8 @@ async def runs_idle_installer(work: NodeWork) -> bool:
     try:
         await check_installer(work)
         jobs = await jobs_of(installer(work))
-    except (CommandError, NodeFailedError):
+    except (CommandError, NodeFailedError) as error:
+        check_skipped(work.node, "whether a disk is still being erased", error.message)
         return False
     if running := [job.title for job in jobs if job.state == "running"]:
         text = f"{work.node} is still erasing {'; '.join(running)}. Run the command again when that has ended"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -12,6 +11,7 @@ from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts
 from plasmatui.operations.runner.site import Site
 from plasmatui.remote.facts import read_facts
+from plasmatui.trace.surprises import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -30,6 +30,9 @@ async def observe_system(node: str, site: Site) -> SystemFacts:
 
 async def observe_installer(node: str, host: Host, site: Site) -> None:
     """Record which machine a node's installer runs on, if it can tell."""
-    with contextlib.suppress(CommandError):
+    try:
         identity, _ = await read_facts(host)
+    except CommandError as error:
+        check_skipped(node, "which machine the installer runs on", error.fault)
+    else:
         site.ledger.tell(node, "ssh", FactsSeen(replace(identity, source="installer")))

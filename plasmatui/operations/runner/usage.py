@@ -22,6 +22,7 @@ from plasmatui.operations.kinds import kind_of
 from plasmatui.operations.runner.ports import Absence, Memory
 from plasmatui.operations.runner.roles import left_by
 from plasmatui.operations.runner.site import Site
+from plasmatui.trace.surprises import check_skipped
 
 if TYPE_CHECKING:
     from plasmatui.cluster.clients import ClusterClients
@@ -120,7 +121,8 @@ async def observe_use(nodes: Collection[str], site: Site) -> dict[str, Use]:
         async with asyncio.timeout(TIMEOUT):
             await asyncio.gather(*asked)
     except TimeoutError:
-        pass
+        for node in nodes:
+            check_skipped(node, "whether the node is in use now", f"no answer within {TIMEOUT:g} s")
     uses = {node: _use(node, services[node], members, site) for node in nodes}
     return {
         node: replace(use, groups_answer=groups_answer, is_known_host=node in known_hosts) for node, use in uses.items()

@@ -467,7 +467,7 @@ class NodeWork:
         self._task = asyncio.current_task()
         self.update(state=OperationState.RUNNING)
         try:
-            with caused_by(Cause(operation=self.number, node=self.node)):
+            with caused_by(Cause(operation=self.number, node=self.node)) as scope:
                 await self.check_plan()  # also here, since harmless steps prepare the others: a boot device is set
                 await act(self)
         except NodeFailedError as error:
@@ -475,7 +475,7 @@ class NodeWork:
             self.update(
                 state=OperationState.FAILED,
                 error=error.id,
-                message=error.message,
+                message=f"{error.message.removesuffix('.')}. {scope.warning}" if scope.warning else error.message,
                 evidence=evidence,
                 remedy=error.remedy,
             )

@@ -25,6 +25,7 @@ from plasmatui.operations.update.method import Method
 from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
 from plasmatui.text import clean_line
+from plasmatui.trace.surprises import check_skipped
 from plasmatui.units import first_few
 
 MAX_NAMED: Final = 8
@@ -150,8 +151,9 @@ async def key_warnings(node: str, site: Site, options: Mapping[str, Any]) -> tup
     tests = [("test", "-e", f"{directory}/{names.get(key) or key}") for key, directory in keys.items()]
     try:
         found = await ask_batch(site.hosts().system(node), tests, limit=LIMIT) if tests else []
-    except CommandError:
-        return ()  # the next command reports it
+    except CommandError as error:
+        check_skipped(node, "whether its deployment.keys exist", error.fault)
+        return ()
     missing = clean_line(_some([key for key, ran in zip(keys, found, strict=True) if ran.status]), 200)
     return (f"it lacks deployment.keys ({missing}). Send them with `colmena upload-keys`",) if missing else ()
 

@@ -1,0 +1,84 @@
+"""The part of a bundle that a maintainer needs: the trace, stack traces, and the BMCs' models and firmware."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui.engine.bundle.bundles import BundleContent
+from plasmatui.engine.bundle.stacks import stack_traces
+from plasmatui.engine.trace.keeper import TraceKeeper
+from plasmatui.engine.trace.masked import exchange_of
+from plasmatui.model import wire
+from plasmatui.model.exchange import Exchange
+from plasmatui.paths import EnginePaths
+from plasmatui.trace import files, traced
+from plasmatui.trace.recording import Record
+
+BMC_TIMEOUT: Final = 10.0
+"""Seconds for which a bundle waits for the BMCs, which may be the very thing that is broken."""
+
+_DEVICE_ID: Final = traced.ipmi("", 0x06, 0x01, b"").request
+
+Query = Callable[[str, str], Awaitable[wire.NodeAnswer]]
+
+
+async def with_diagnostics(content: BundleContent, since: float, keeper: TraceKeeper, query: Query) -> BundleContent:
+    nodes = [node.name for node in content.nodes]
+    before = keeper.records((*nodes, ""))  # the requests below may push some of them out
+    bmcs = await asyncio.gather(*(_describe_bmc(node, keeper, query) for node in nodes))
+    records = {id(record): record for record in (*before, *keeper.records(nodes))}
+    await keeper.flush()
+    content = replace(content, bmcs=dict(zip(nodes, bmcs, strict=True)))
+    return await asyncio.to_thread(with_stored, content, since, keeper.paths, map(exchange_of, records.values()))
+
+
+def with_stored(
+    content: BundleContent, since: float, paths: EnginePaths, recent: Iterable[Exchange] = ()
+) -> BundleContent:
+    """Add the stack traces, the stored exchanges, and the `recent` ones of a running engine."""
+    nodes = {"", *(node.name for node in content.nodes)}
+    found = [each for each in files.read(paths.state / files.TRACE_FILE) if each.node in nodes]
+    steps = (
+        files.step_file(paths.operations, each.number, row.node) for each in content.operations for row in each.nodes
+    )
+    room, left_out = files.MAX_OPERATION, content.left_out
+    for path in filter(lambda path: path.exists(), steps):
+        room -= path.stat().st_size
+        if room < 0:
+            left_out += ("the exchanges of further failed steps",)
+            break
+        found += files.read(path)
+    unique = {(each.begin, each.node, each.request): each for each in (*found, *recent) if each.end >= since}
+    exchanges = tuple(unique[key] for key in sorted(unique))
+    return replace(content, exchanges=exchanges, stacks=stack_traces(paths.log, since), left_out=left_out)
+
+
+async def _describe_bmc(node: str, keeper: TraceKeeper, query: Query) -> dict[str, str]:
+    try:
+        answer = await asyncio.wait_for(query(node, "inventory"), BMC_TIMEOUT)
+    except TimeoutError:
+        facts = {"problem": f"the hardware inventory was not read within {BMC_TIMEOUT:g} s"}
+    except Exception as error:  # noqa: BLE001 - a bug in a driver is a reason to make a bundle
+        facts = {"problem": f"the driver failed with {type(error).__name__}"}
+    else:
+        fields = (each for each in answer.inventory or () if each.area.startswith(("System", "Manager")))
+        facts = {f"{each.area}: {each.name}": each.value for each in fields}
+        if answer.problem is not None:
+            facts["problem"] = answer.problem.message
+    return facts | _ipmi_device(keeper.records((node,)))
+
+
+def _ipmi_device(records: list[Record]) -> dict[str, str]:
+    """Decode the last answer to Get Device ID (IPMI 2.0, table 20-2). It is there even if the FRU is too slow."""
+    for record in reversed(records):
+        if record.request == _DEVICE_ID and len(data := record.output) >= 11:
+            return {
+                "IPMI: firmware": f"{data[2] & 0x7F}.{data[3]:02x}",
+                "IPMI: manufacturer (IANA)": str(int.from_bytes(data[6:9], "little")),
+                "IPMI: product": str(int.from_bytes(data[9:11], "little")),
+            }
+    return {}

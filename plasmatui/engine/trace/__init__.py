@@ -1,0 +1,1 @@
+"""Keeps the trace of exchanges, and hands it out without secrets."""

@@ -1,0 +1,88 @@
+"""A bounded store of recent exchanges, in which neither a busy node nor a frequent request displaces the others."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import Final
+
+from plasmatui.trace.recording import Record
+
+ANSWERS: Final = 3
+"""Different answers that are kept for one request."""
+
+PER_NODE: Final = 1_000_000
+_OVERHEAD: Final = 600
+"""Bytes of Python objects for a record with its key."""
+
+_Request = tuple[str, str, bytes, int, str]
+
+
+class Buffer:
+    """Holds at most `capacity` bytes. A repetition with the same answer is only counted."""
+
+    def __init__(self, capacity: int) -> None:
+        self.size = 0
+        self._capacity = capacity
+        self._nodes: defaultdict[str, dict[_Request, list[Record]]] = defaultdict(dict)
+        self._sizes: defaultdict[str, int] = defaultdict(int)
+
+    def add(self, record: Record) -> None:
+        cause = record.cause
+        owner = cause.node or record.node  # a step also asks other nodes
+        requests = self._nodes[owner]
+        key = (record.node, record.request, record.body, cause.operation, cause.step)
+        requests[key] = answers = requests.pop(key, None) or []  # the least recently used stays first
+        if answers and _is_same_answer(last := answers[-1], record):
+            last.count += 1
+            last.end = record.end
+            return
+        answers.append(record)
+        self._account(owner, size_of(record))
+        if len(answers) > ANSWERS:
+            self._account(owner, -size_of(answers.pop(0)))
+        if self._sizes[owner] > PER_NODE:
+            self._trim(owner, PER_NODE)
+        if self.size > self._capacity:
+            self._make_room()
+
+    def records(self, nodes: Iterable[str] | None = None) -> list[Record]:
+        """Return the records of these nodes, or of all."""
+        chosen = (self._nodes.get(node, {}) for node in (self._nodes if nodes is None else nodes))
+        return [record for requests in chosen for answers in requests.values() for record in answers]
+
+    def _make_room(self) -> None:
+        """Trim the largest nodes to one size. A tenth is freed at once, so that this rarely runs."""
+        room = self._capacity * 9 // 10
+        nodes = sorted(self._sizes, key=self._sizes.__getitem__)
+        for index, node in enumerate(nodes):
+            self._trim(node, room // (len(nodes) - index))
+            room -= self._sizes[node]
+
+    def _trim(self, node: str, size: int) -> None:
+        requests = self._nodes[node]
+        while self._sizes[node] > size:
+            key, answers = next(iter(requests.items()))
+            self._account(node, -size_of(answers.pop(0)))
+            if not answers:
+                del requests[key]
+
+    def _account(self, node: str, size: int) -> None:
+        self._sizes[node] += size
+        self.size += size
+
+
+def size_of(record: Record) -> int:
+    texts = len(record.request) + len(record.body) + len(record.problem)
+    for _, value in record.headers:
+        texts += len(value)
+    return _OVERHEAD + texts + len(record.output) + len(record.errors)
+
+
+def _is_same_answer(one: Record, other: Record) -> bool:
+    return (
+        one.output == other.output
+        and one.status == other.status
+        and one.errors == other.errors
+        and one.problem == other.problem
+    )

@@ -1,0 +1,49 @@
+"""A request to a node, a BMC, a service or a local program, with its answer."""
+
+import msgspec
+
+
+class Exchange(msgspec.Struct, frozen=True, omit_defaults=True, tag="exchange"):
+    """One entry of the trace, without secrets. Its texts are untrusted, and may contain control characters.
+
+    Attributes:
+        begin, end: Unix seconds. If it was repeated `count` times with the same answer, they span all of those.
+        node: "" if it concerns no single node.
+        protocol: "ssh", "ipmi", "redfish", "http" (a service), "local" (a program) or "check" (a skipped safety check).
+        body: the JSON that was sent.
+        status: exit status, completion code or HTTP status. None for a login, and without an answer.
+        output: standard output, the HTTP body, or IPMI's data in hexadecimal. errors: the end of standard error.
+        omitted: bytes of output that are not recorded, because they may hold secrets or are too many.
+        problem: why no answer came, or why it was not understood.
+    """
+
+    begin: float
+    end: float
+    node: str
+    protocol: str
+    request: str
+    body: str = ""
+    status: int | None = None
+    output: str = ""
+    errors: str = ""
+    headers: dict[str, str] = {}
+    omitted: int = 0
+    problem: str = ""
+    count: int = 1
+    operation: int = 0
+    step: str = ""
+
+
+class FollowTrace(msgspec.Struct, frozen=True, tag="follow-trace"):
+    """From now on, push each `Exchange` that this client causes, and those of the operations that it starts, changes
+    or follows. Reply: `Done`."""
+
+
+class AskTrace(msgspec.Struct, frozen=True, tag="trace"):
+    """Ask for the stored exchanges of an operation's failed steps. Reply: `Exchanges`."""
+
+    number: int
+
+
+class Exchanges(msgspec.Struct, frozen=True, tag="exchanges"):
+    exchanges: tuple[Exchange, ...]

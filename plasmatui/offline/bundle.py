@@ -1,0 +1,52 @@
+"""Writes a bundle from stored files, for when the engine hangs or cannot start."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from pathlib import Path
+
+from plasmatui.engine.bundle.bundles import BundleContent, write_bundle
+from plasmatui.engine.bundle.diagnostics import with_stored
+from plasmatui.engine.bundle.evidence import BEFORE, DAY, operations_of, prints_of
+from plasmatui.engine.bundle.redact import Redactor
+from plasmatui.engine.operations.step_logs import OperationLogs
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.journal.sqlite import SqliteJournal
+from plasmatui.model import wire
+from plasmatui.offline.records import is_readable
+from plasmatui.paths import EnginePaths
+
+
+async def stored_bundle(
+    request: wire.MakeBundle, inventory: Inventory, paths: EnginePaths, why: str
+) -> wire.BundleReply | None:
+    """Return None if the request names an operation that the journal lacks. `why`: what is wrong with the engine.
+
+    Raises:
+        OSError: the directory cannot be written.
+    """
+    journal = SqliteJournal(paths.journal) if is_readable(paths.journal) else None
+    nodes, since = request.nodes, request.since
+    if request.operation:
+        found = await journal.operations(1, request.operation) if journal else ()
+        if not found:
+            return None
+        nodes = tuple(row.node for row in found[0].nodes if row.node in inventory.nodes)
+        since = since or found[0].begin - BEFORE
+    since = since or time.time() - DAY
+    operations = await operations_of(journal, nodes, since) if journal else ()
+    content = BundleContent(
+        nodes=tuple(inventory.nodes[node] for node in nodes),
+        logs=(),
+        consoles=(),
+        timelines=(),
+        events=(),
+        operations=operations,
+        prints=tuple([each async for each in prints_of(OperationLogs(paths.operations), operations)]),
+        left_out=(f"logs, consoles, events and BMCs, which need the engine: {why}",),
+    )
+    content = with_stored(content, since, paths)
+    redactor = await asyncio.to_thread(Redactor, inventory)
+    files = write_bundle(Path(request.directory), content, redactor)
+    return wire.BundleReply(request.directory, files, nodes, tuple(map(redactor.text, content.left_out)))

@@ -1,0 +1,62 @@
+"""Stores exchanges as lines of JSON, in the engine's state and in bundles."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from plasmatui.base.files import write_atomic
+from plasmatui.model.exchange import Exchange
+
+TRACE_FILE: Final = "trace.jsonl"
+
+MAX_FILE: Final = 2_000_000
+"""Bytes of a file in the engine's state. Its oldest lines are dropped."""
+
+MAX_OPERATION: Final = 32_000_000
+"""Bytes that are read of an operation that has failed on many nodes."""
+
+
+def step_file(operations: Path, number: int, node: str) -> Path:
+    """Return the file with the exchanges of a node's failed steps. It is removed with the operation's log."""
+    return operations / str(number) / f"{node}.{TRACE_FILE}"
+
+
+def encode(exchanges: Iterable[Exchange]) -> bytes:
+    return b"".join(msgspec.json.encode(each) + b"\n" for each in exchanges)
+
+
+def read(path: Path) -> list[Exchange]:
+    """Return what can be read of a file. A damaged trace must not prevent a bug report."""
+    found = []
+    with contextlib.suppress(OSError), path.open("rb") as file:
+        for line in file:
+            with contextlib.suppress(msgspec.MsgspecError, UnicodeError):
+                found.append(msgspec.json.decode(line, type=Exchange))
+    return found
+
+
+def read_operation(operations: Path, number: int) -> tuple[Exchange, ...]:
+    """Return the exchanges of an operation's failed steps, node by node."""
+    found: list[Exchange] = []
+    size = 0
+    pattern = step_file(operations, number, "*")
+    for path in sorted(pattern.parent.glob(pattern.name)):
+        size += path.stat().st_size
+        if size <= MAX_OPERATION:
+            found += read(path)
+    return tuple(found)
+
+
+def append(path: Path, exchanges: Iterable[Exchange]) -> None:
+    """Raises OSError."""
+    data = encode((*read(path), *exchanges))
+    if len(data) > MAX_FILE:
+        data = data[-MAX_FILE:].partition(b"\n")[2]
+    for directory in (path.parent.parent, path.parent):
+        directory.mkdir(mode=0o700, exist_ok=True)
+    write_atomic(path, data, durable=False)

@@ -1,0 +1,99 @@
+"""Feeds the exchanges of a bundle's `trace.jsonl` to the real Redfish driver, or to any reader that takes a `Host`.
+
+A request gets its newest answer, unless an older one was not understood. Delete lines from the file to choose another.
+"""
+
+from __future__ import annotations
+
+import difflib
+import json
+import re
+import shlex
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import httpx
+
+from plasmatui.bmc.controller import BmcTarget
+from plasmatui.bmc.redfish.controller import RedfishController
+from plasmatui.bmc.redfish.http import ROOT, SYSTEMS
+from plasmatui.bmc.redfish.tls import TlsContexts
+from plasmatui.inventory.secrets import Secret
+from plasmatui.model.command import CommandFailedError, Completed
+from plasmatui.model.exchange import Exchange
+from plasmatui.remote.batch import BatchScript, Guard
+from plasmatui.text import last_lines
+from plasmatui.trace import files
+
+REPORTS = Path(__file__).parents[1] / "data/reports"
+
+
+def _answers(trace: Path, node: str, protocol: str) -> dict[str, Exchange]:
+    found = [each for each in files.read(trace) if (each.node, each.protocol) == (node, protocol)]
+    assert found, f"{trace} has no {protocol} exchange with {node}"
+    ordered = sorted(found, key=lambda each: (bool(each.problem), each.end))
+    return {each.request: each for each in ordered if each.status is not None}
+
+
+class ReportedHost:
+    """Stands in for a `Host`."""
+
+    def __init__(self, trace: Path, node: str) -> None:
+        self.node = node
+        self._answers = _answers(trace, node, "ssh")
+        self._scripts = [request for request in self._answers if request.startswith("sh -c ")]
+
+    async def run(self, argv: Sequence[str], *, check: bool = False, **_: Any) -> Completed:
+        if isinstance(argv, BatchScript):
+            return self._batch(argv)
+        done = self._answer(argv)
+        if check and done.status != 0:
+            raise CommandFailedError(self.node, argv, done.status, last_lines(done.out + done.err))
+        return done
+
+    def _batch(self, script: BatchScript) -> Completed:
+        out = err = b""
+        for argv in script.programs:
+            done = self._answer(argv)
+            out += done.out + f"\n{script.marker} {done.status}\n".encode()
+            err += done.err + f"{script.marker}\n".encode()
+            if isinstance(argv, Guard) and done.status != 0:
+                break
+        return Completed(0, out, err)
+
+    def _answer(self, argv: Sequence[str]) -> Completed:
+        request = shlex.join(argv)
+        # Our long scripts change a little between versions, and a report is of an older one.
+        known = [request] if request in self._answers else difflib.get_close_matches(request, self._scripts, 1, 0.8)
+        assert known, f"the trace has no answer to: {request}"
+        found = self._answers[known[0]]
+        assert not found.omitted, f"the output was not recorded; ask the reporter for that of: {request}"
+        assert found.status is not None
+        return Completed(found.status, found.output.encode(), found.errors.encode())
+
+
+def reported_bmc(trace: Path, node: str) -> RedfishController:
+    """Return the real driver. It opens no connection, and gets 404 for a resource that the trace lacks."""
+    answers = _answers(trace, node, "redfish")
+    systems = [request.removeprefix("GET ") for request in answers if re.fullmatch(f"GET {SYSTEMS}/[^/]+/?", request)]
+    # These are read once after the login, so an engine that has run for weeks may have dropped them.
+    defaults = {ROOT: {}, SYSTEMS: {"Members": [{"@odata.id": path} for path in systems]}}
+
+    def respond(request: httpx.Request) -> httpx.Response:
+        path = request.url.raw_path.decode()
+        if "/Sessions" in path:  # logins are never recorded
+            return _response(201, "", {"X-Auth-Token": "replayed"})
+        if found := answers.get(f"{request.method} {path}"):
+            assert found.status is not None
+            return _response(found.status, found.output, found.headers)
+        return _response(200, json.dumps(defaults[path]), {}) if path in defaults else _response(404, "", {})
+
+    target = BmcTarget(node, "redfish", "bmc.invalid", None, "replay", Secret(literal="replayed-login"))
+    bmc = RedfishController(target, tls=TlsContexts())
+    bmc._http._client = httpx.AsyncClient(transport=httpx.MockTransport(respond))
+    return bmc
+
+
+def _response(status: int, body: str, headers: dict[str, str]) -> httpx.Response:
+    return httpx.Response(status, headers=headers, stream=httpx.ByteStream(body.encode()))

@@ -1,0 +1,140 @@
+"""What the trace keeps, and what it must not keep."""
+
+import json
+import logging
+
+import pytest
+
+from plasmatui.base import masking
+from plasmatui.engine.bundle.stacks import stack_traces
+from plasmatui.engine.trace.buffer import Buffer, size_of
+from plasmatui.engine.trace.keeper import TraceKeeper
+from plasmatui.engine.trace.masked import exchange_of
+from plasmatui.model.access import role_of_request
+from plasmatui.model.exchange import AskTrace, FollowTrace
+from plasmatui.model.words import Role
+from plasmatui.nix.disks.disks import LSBLK_ARGV
+from plasmatui.nix.hardware import HARDWARE_ARGV
+from plasmatui.nix.mirrors import MD_ARGV
+from plasmatui.nix.running_network import NETWORK_ARGV
+from plasmatui.paths import engine_paths
+from plasmatui.remote.facts import FACTS_ARGV
+from plasmatui.trace import files, surprises, traced
+from plasmatui.trace.lines import exchange_text
+from plasmatui.trace.recording import MAX_OUTPUT, Cause, caused_by, withheld
+
+
+def answered(record, output, status=0):
+    with record:
+        record.answered(status, output)
+    return record
+
+
+@pytest.mark.parametrize(
+    "record",
+    [
+        traced.ssh("n1", ("journalctl", "--unit=backup")),
+        traced.ssh("n1", ("sh", "-c", "uptime; /usr/bin/journalctl -n 3")),
+        traced.ssh("n1", ("systemctl", "--no-pager", "status", "backup")),
+        traced.ssh("n1", ("systemctl", "show", "--property=Id,Environment", "backup")),
+        traced.ssh("n1", ("cat", "/proc/uptime", "/etc/fstab")),
+        traced.ssh("n1", ("cat", "/proc/cmdline")),
+        traced.ssh("n1", ("cat", "relative/file")),
+        traced.ssh("n1", ("tail", "/sys/fs/pstore/console-0")),
+        traced.ssh("n1", ("tee",), is_private=True),
+        traced.local(("kubectl", "get", "--raw", "/api/v1/pods")),
+        traced.local(("nix", "eval", ".#n1.config", "--apply", "config: config.services")),
+        traced.service("n1", "consul", "PUT", "/v1/acl/bootstrap"),
+        traced.service("n1", "etcd", "POST", "/v3/auth/authenticate", {"password": "private"}),
+        traced.service("n1", "etcd", "POST", "/v3/kv/put", {"value": "private"}),
+        traced.redfish("n1", "PATCH", "/Bios/Settings", {"Attributes": {"AdminPwd": "private"}}),
+        traced.ipmi("n1", 0x06, 0x47, b"private"),
+    ],
+    ids=lambda record: record.request,
+)
+def test_output_that_may_hold_unknown_secrets_is_not_recorded(record):
+    assert "private" not in repr(answered(record, b"private"))
+    assert exchange_of(record).omitted == len("private")
+
+
+@pytest.mark.parametrize(
+    "argv", [LSBLK_ARGV, FACTS_ARGV, NETWORK_ARGV, MD_ARGV, HARDWARE_ARGV, ("systemctl", "is-active", "sshd")]
+)
+def test_facts_about_a_machine_are_recorded(argv):
+    assert answered(traced.ssh("n1", argv), b"fact").output == b"fact"
+
+
+def test_withheld_command_leaves_only_its_label():
+    with withheld("hook"):
+        record = answered(traced.ssh("n1", ("echo", "private")), b"private", status=3)
+    assert (record.request, record.status, record.output) == ("(hook)", 3, b"")
+
+
+def test_masked_json_stays_valid():
+    masking.add('known "one"')
+    body = {"Password": None, "SNMP": {"CommunityStrings": ["unknown"]}, "Name": 'a known "one"', "Odd": "\ud800"}
+    exchange = exchange_of(answered(traced.redfish("n1", "GET", "/", None), json.dumps(body).encode()))
+    stars = masking.STARS
+    expected = {"Password": None, "SNMP": {"CommunityStrings": [stars]}, "Name": f"a {stars}", "Odd": "?"}
+    assert json.loads(exchange.output) == expected
+
+
+def test_secret_is_masked_in_ipmi_data_and_at_a_cut():
+    masking.add("Factory-Secret-1")
+    fru = exchange_of(answered(traced.ipmi("n1", 0x0A, 0x11, b""), b"\xffFactory-Secret-1"))
+    assert bytes.fromhex(fru.output) == b"\xff********"
+    cut = exchange_of(answered(traced.ssh("n1", ("ls",)), b"." * (MAX_OUTPUT - 14) + b"Factory-Secret-1"))
+    assert "Factory" not in cut.output
+
+
+def test_printed_answer_has_no_control_sequences():
+    assert exchange_text(exchange_of(answered(traced.ssh("n1", ("ls",)), b"\x1b[2Jfile"))).endswith("  < file")
+
+
+def test_busy_nodes_and_frequent_requests_displace_nothing_else():
+    buffer = Buffer(50_000)
+    buffer.add(answered(traced.ssh("quiet", ("lsblk",)), b"disks"))
+    for number in range(500):
+        buffer.add(answered(traced.ssh("quiet", ("uptime",)), b"%d" % number))
+        buffer.add(answered(traced.ssh("quiet", ("true",)), b""))
+        buffer.add(answered(traced.ssh("busy", ("ls", str(number))), b"x" * 1000))
+    kept = [(each.output, each.count) for each in buffer.records(["quiet"])]
+    assert kept == [(b"disks", 1), (b"497", 1), (b"498", 1), (b"499", 1), (b"", 500)]
+    assert sum(map(size_of, buffer.records())) == buffer.size <= 50_000
+
+
+async def test_polls_displace_neither_a_command_nor_a_surprise(tmp_path):
+    keeper = TraceKeeper(engine_paths(tmp_path / "inventory.yaml"), lambda *_: None)
+    keeper.start()
+    with caused_by(Cause(client=1)):
+        answered(traced.ssh("n1", ("uptime",)), b"asked")
+    answered(traced.ssh("n1", ("uptime",)), b"odd")
+    assert "`uptime`" in surprises.not_understood(b"odd", "no load")
+    for number in range(100):
+        answered(traced.ssh("n1", ("uptime", str(number))), b"x" * 100_000)
+    kept = keeper.records(["n1"])
+    await keeper.close()
+    assert [(each.output, each.problem) for each in kept[:2]] == [(b"asked", ""), (b"odd", "not understood: no load")]
+
+
+def test_stored_file_is_bounded_and_tolerates_damage(tmp_path):
+    path = tmp_path / files.TRACE_FILE
+    path.write_bytes(b'{"begin\n\xff\n')
+    large = exchange_of(answered(traced.ssh("n1", ("ls",)), b"x" * 200_000))
+    files.append(path, [large] * 20)
+    assert files.read(path) == [large] * 9
+
+
+def test_logged_stack_has_the_type_and_not_the_message(tmp_path):
+    with pytest.raises(KeyError) as error:
+        raise KeyError("private")
+    entry = logging.makeLogRecord({"msg": "request failed", "exc_info": (error.type, error.value, error.tb)})
+    log = tmp_path / "engine.log"
+    log.write_text(f"{logging.Formatter('%(asctime)s %(message)s').format(entry)}\n" * 2)
+    stacks = stack_traces(log, entry.created)
+    assert stacks.count("KeyError") == 1
+    assert "private" not in stacks
+
+
+def test_only_an_admin_reads_the_trace():
+    assert role_of_request(FollowTrace()) is role_of_request(AskTrace(1)) is Role.ADMIN
