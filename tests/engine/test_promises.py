@@ -16,6 +16,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.journal import schema, sqlite
 from plasmatui.model import wire
 from plasmatui.model.access import ORDER_ROLES, REQUEST_ROLES, role_of_request
+from plasmatui.model.exchange import AskTrace, FollowTrace
 from plasmatui.model.operation import PowerOrder
 from plasmatui.model.words import PowerAction, Role
 from plasmatui.paths import engine_paths
@@ -67,7 +68,7 @@ def test_only_an_admin_overrides(request_):
 
 
 def test_read_only_refuses_all_that_a_viewer_may_not_do():
-    only_read = {wire.VerifyImage, wire.MakeBundle}
+    only_read = {AskTrace, FollowTrace, wire.VerifyImage, wire.MakeBundle}
     checks_itself = {wire.EnrolNode}
     not_for_viewers = {kind for kind, role in REQUEST_ROLES.items() if role is not Role.VIEWER}
     assert set(requests._ACTING) == not_for_viewers - only_read - checks_itself

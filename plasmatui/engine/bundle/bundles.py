@@ -35,8 +35,8 @@ _README = """\
 This is a plasmatui bundle. Review it before you share it.
 
 It contains host and user names, IP and MAC addresses, serial numbers, and paths.
-Known secrets, and text that looks like one, are replaced by stars. Logs, consoles and
-operation-*.log may hold other secrets that a machine or your own commands have printed.
+Known credentials, and text that looks like one, are replaced by stars. Logs, consoles and
+operation-*.log may hold others that a machine or your own commands have printed.
 
 bundle.yaml       the nodes with their addresses, and what was skipped
 trace.txt         recent requests to nodes, BMCs, services and nix, with their answers

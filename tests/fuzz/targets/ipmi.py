@@ -13,7 +13,7 @@ from random import Random
 from typing import Any, Final
 from unittest import mock
 
-from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import decoders as helper_module
 from plasmatui.bmc.ipmi.decoders import Helpers
 from plasmatui.bmc.ipmi.logon import Logon
@@ -21,6 +21,7 @@ from plasmatui.bmc.ipmi.rmcp import LogonError, Reply, SessionLostError
 from plasmatui.bmc.ipmi.session import Session as OurSession
 from plasmatui.bmc.ipmi.sockets import Sockaddr, channels
 from plasmatui.bmc.ipmi.sol import SolLink, Timer
+from plasmatui.inventory.secrets import Secret
 from plasmatui.sim.bmc import rmcp
 from plasmatui.sim.bmc.session import Session, SessionTable, User
 from plasmatui.text import is_clean
@@ -297,6 +298,8 @@ def console(data: bytes) -> None:
 
 class _Liar:
     """Answers commands with what it draws: nearly right records, and nonsense."""
+
+    target = BmcTarget("node01", "ipmi", "bmc.invalid", None, "", Secret())
 
     def __init__(self, random: Random) -> None:
         self._random = random

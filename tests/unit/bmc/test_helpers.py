@@ -10,12 +10,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import decoders
 from plasmatui.bmc.ipmi.decoders import Helpers
 from plasmatui.bmc.ipmi.rmcp import Reply
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.engine.health.sensors import Sensors
+from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import FruField
 
 NAME = b"\x1b]0;evil\x07Fan [red]"
@@ -36,6 +37,8 @@ def part(number: int, name: bytes) -> bytes:
 
 class BadBmc:
     """Answers from a table: (netfn, command) -> function of the data."""
+
+    target = BmcTarget("node01", "ipmi", "bmc.invalid", None, "", Secret())
 
     def __init__(self) -> None:
         self.records = [sensor(1), sensor(2), part(1, b"PSU 1"), part(2, b"PSU 2")]
