@@ -118,6 +118,9 @@ READABLE: Final = (
 )
 GONE: Final = _of_cause["gone"]
 NO_INIT: Final = _of_cause["init"]
+KILLED_PROCESS: Final = (
+    "Find out what used the memory with `journalctl -k` on the node, and check that its services run."
+)
 NO_INITRD: Final = (
     "Compare the initrd's path in the loader's configuration (grub.cfg) with the files on the disk or server. To start "
     "the machine meanwhile, select another entry in the boot menu."

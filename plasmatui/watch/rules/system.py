@@ -70,7 +70,7 @@ def _out_of_memory(case: Case) -> Hit | None:
     is_adopted = case.reading.facts.was_found_running and case.last_login is not None
     if (is_adopted or case.reading.position() >= ORDER[Stage.INSTALLER_UP]) and not panic:
         cause = "The machine ran out of memory after the boot, and a process was killed."
-        return Hit(cause, [marks[0].first], severity=Severity.WARNING)
+        return Hit(cause, [marks[0].first], remedies.KILLED_PROCESS, Severity.WARNING)
     return Hit("The machine ran out of memory while it booted.", [marks[0].first, *panic], stage=_stage_of_death(case))
 
 
