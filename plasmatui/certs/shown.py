@@ -9,15 +9,20 @@ from typing import Final
 CONNECT_LIMIT: Final = 5.0
 
 
-async def shown_certificate(address: str, port: int, name: str, context: ssl.SSLContext) -> bytes:
-    """Return a server's certificate as DER, after a TLS handshake for `name`.
+async def shown_certificate(
+    address: str, port: int, name: str, context: ssl.SSLContext, tunnel: str | None = None
+) -> bytes:
+    """Return a server's certificate as DER, after a TLS handshake for `name`. `tunnel`: a Unix socket that leads there.
 
     Raises:
         OSError: there is no connection, or the certificate is not trusted (`ssl.SSLError`).
         TimeoutError: no answer within 5 s.
     """
     async with asyncio.timeout(CONNECT_LIMIT):
-        _, writer = await asyncio.open_connection(address, port, ssl=context, server_hostname=name)
+        if tunnel:
+            _, writer = await asyncio.open_unix_connection(tunnel, ssl=context, server_hostname=name)
+        else:
+            _, writer = await asyncio.open_connection(address, port, ssl=context, server_hostname=name)
     try:
         found: bytes = writer.get_extra_info("ssl_object").getpeercert(binary_form=True) or b""
         return found

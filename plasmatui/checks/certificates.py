@@ -25,11 +25,12 @@ async def look(context: Context, node: str, service: Service) -> tuple[Certifica
     """Return a service's certificate, why it is missing or not trusted, and whether the service answered at all."""
     clients = context.cluster()
     assert service.health_port is not None
-    place = (clients.address(node), service.health_port, clients.host_name(node))
+    route = await clients.endpoint(node, service.name, service.health_port).find_route()
+    place = (route.address, service.health_port, clients.host_name(node))
     problem = ""
     try:
         trust = await context.once("trust", lambda: _trust(context))
-        data = await shown_certificate(*place, await trust.get(service.verify_tls))
+        data = await shown_certificate(*place, await trust.get(service.verify_tls), route.socket)
     except TrustError as error:
         problem, data = f"the CA cannot be used: {error}", b""
     except ssl.SSLCertVerificationError as error:
@@ -44,7 +45,7 @@ async def look(context: Context, node: str, service: Service) -> tuple[Certifica
         return None, f"port {place[1]}: {why}", False
     if not data:
         try:
-            data = await shown_certificate(*place, unverified())
+            data = await shown_certificate(*place, unverified(), route.socket)
         except OSError as error:  # includes TimeoutError
             return None, problem or str(error), True
     try:

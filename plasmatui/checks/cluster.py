@@ -136,6 +136,22 @@ async def health(context: Context) -> Found:
     return together(found, "of {} nodes", "no node with services is on")
 
 
+async def firewall(context: Context) -> Found:
+    from plasmatui.flake.firewall import generated_firewall
+    from plasmatui.flake.firewall_warnings import lockout_warnings
+    from plasmatui.remote.node_firewall import read_sources
+
+    rules = await asyncio.to_thread(generated_firewall, context.inventory)
+    if rules is None:
+        return skipped("the nodes have no generated firewall")
+    sources = await read_sources(context.inventory, rules.services.keys() & context.running, context.hosts().system)
+    if not sources:
+        return skipped("no node with services has reported this host's address")
+    if warnings := await asyncio.to_thread(lockout_warnings, rules, sources):
+        return Found(WARNING, " ".join(warnings), "plasmatui help security network isolation")
+    return Found(OK, f"the nodes see {', '.join(map(str, sorted(set(sources.values()))))}")
+
+
 async def iam_login(context: Context) -> Found:
     """IAM's `/health` needs no login, so only this shows that its users can be read (runbook 6.1)."""
     from plasmatui.cluster.errors import ServiceError

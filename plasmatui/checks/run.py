@@ -88,6 +88,7 @@ WORK: Final[dict[str, Callable[[Context], Awaitable[Found]]]] = {
     "service-health": cluster.health,
     "iam-login": cluster.iam_login,
     "node-reach": reach.reach,
+    "node-firewall": cluster.firewall,
     "flake-nodes": host.flake,
     "disks-named": host.disks,
     "tools": host.tools,

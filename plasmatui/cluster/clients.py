@@ -3,13 +3,14 @@
 Requests go to the node's address, but name and certificate are those of NODE.DOMAIN. So no DNS is needed, which may
 itself be down.
 
-Nothing is retried automatically. The services are not trusted: answers have limits in size and time, compressed ones
+No request is sent twice. The services are not trusted: answers have limits in size and time, compressed ones
 are refused, redirects are not followed, and texts are cleaned.
 """
 
 from __future__ import annotations
 
 import asyncio
+import ssl
 import time
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
@@ -23,10 +24,13 @@ import httpx
 import msgspec
 
 from plasmatui.base import sent
+from plasmatui.base.routing import is_loopback
 from plasmatui.cluster.connecting import Connecting
+from plasmatui.cluster.endpoint import Endpoint, FindRoute, Route
 from plasmatui.cluster.errors import REJECTED, UNTRUSTED, ServiceError, from_network
 from plasmatui.cluster.etcd.client import EtcdClient
 from plasmatui.cluster.held import REQUEST_LIMIT, Held, UnfitError
+from plasmatui.cluster.line import Reply
 from plasmatui.cluster.shapes import Json, cleaned, mapping, text
 from plasmatui.cluster.trust import Trust, TrustError
 from plasmatui.inventory.inventory import Inventory, Service
@@ -68,12 +72,18 @@ class Answer:
 
 
 class ClusterClients:
-    """Clients for the services of all nodes in an inventory. Call `close` at the end."""
+    """Clients for the services of all nodes in an inventory. Call `close` at the end.
 
-    def __init__(self, inventory: Inventory) -> None:
+    Args:
+        find_route: is asked when a service cannot be reached at its node's address.
+    """
+
+    def __init__(self, inventory: Inventory, find_route: FindRoute | None = None) -> None:
         self.inventory = inventory
+        self._find_route = find_route
+        self._endpoints: dict[tuple[str, str, int], Endpoint] = {}
         self._trust = Trust(inventory.ca)
-        self._held: dict[tuple[str, str], Held] = {}
+        self._held: dict[tuple[str, str, Route], Held] = {}
         self._connecting = Connecting()
         self._etcd: dict[str, tuple[object, EtcdClient]] = {}
         self._replaced: list[EtcdClient] = []
@@ -98,10 +108,17 @@ class ClusterClients:
         return f"{node}.{self.inventory.domain}" if self.inventory.domain else node
 
     def address(self, node: str) -> str:
-        """Return where requests to the node are sent: the address that SSH uses for the installed system, or else
-        its name."""
+        """Return where requests to the node are sent first: its IP address, or else its name."""
         known = self.inventory.nodes.get(node)
         return (known and (known.production_ip or known.provisioning_ip)) or self.host_name(node)
+
+    def endpoint(self, node: str, service: str, port: int) -> Endpoint:
+        key = (node, service, port)
+        if key not in self._endpoints:
+            address = self.address(node)
+            find = None if is_loopback(address) else self._find_route  # no other host can reach that address
+            self._endpoints[key] = Endpoint(node, service, address, port, find)
+        return self._endpoints[key]
 
     # --- requests ----------------------------------------------------------------------------------------------
 
@@ -157,22 +174,34 @@ class ClusterClients:
         if known is None:
             raise ServiceError(REJECTED, node, service, "the inventory has no such service")
         token = await self._token(node, known) if authorised or known.token.given else ""
-        held = await self._open(node, known)
-        held.busy += 1
-        begin = time.monotonic()
+        trust, context = self._trust, await self._context(node, known)
+        endpoint = self.endpoint(node, service, port or known.port)
         plain = method == "GET" and body is None and not token
+
+        async def send(route: Route) -> tuple[Reply, float]:
+            held = await self._open(node, known, route, context)
+            held.busy += 1
+            begin = time.monotonic()
+            try:
+                async with asyncio.timeout(limit):
+                    reply = await held.read(endpoint.port, path, body_limit) if plain else None
+                    if reply is None:
+                        reply = await held.send(method, endpoint.port, path, body, token, body_limit)
+            except UnfitError as unfit:
+                if known.kind != "http":
+                    raise
+                reply = unfit.head  # its status is enough
+            finally:
+                await held.release()
+            return reply, time.monotonic() - begin
+
         if method != "GET":
             sent.note(f"{method} {path} to {service} on {node}")
         with traced.service(node, service, method, path, body, is_private=known.kind == "http") as record:
             try:
-                async with asyncio.timeout(limit):
-                    reply = await held.read(port or known.port, path, body_limit) if plain else None
-                    if reply is None:
-                        reply = await held.send(method, port or known.port, path, body, token, body_limit)
+                reply, latency = await endpoint.send(send, changing=method != "GET")
             except UnfitError as unfit:
-                if known.kind != "http":
-                    raise ServiceError(REJECTED, node, service, str(unfit), uncertain=method != "GET") from None
-                reply = unfit.head  # its status is enough
+                raise ServiceError(REJECTED, node, service, str(unfit), uncertain=method != "GET") from None
             except (httpx.HTTPError, httpx.InvalidURL, OSError, UnicodeError) as error:
                 told = from_network(
                     error,
@@ -184,12 +213,9 @@ class ClusterClients:
                     status=known.hint("systemctl status"),
                 )
                 if told.id == UNTRUSTED:
-                    await held.trust.refresh(known.verify_tls)
+                    await trust.refresh(known.verify_tls)
                 raise told from error
-            finally:
-                await held.release()
             record.answered(reply.status, reply.body)
-        latency = time.monotonic() - begin
         decoded = _decoded(reply.body, node, service, reply.status, strict=method == "GET" and known.kind != "http")
         return Answer(
             node,
@@ -217,14 +243,16 @@ class ClusterClients:
         """Same as `call`, for bodies of any size, over a connection of its own. `token`: instead of the service's."""
         known = self.inventory.services[service]
         token = await self._token(node, known) if token is None and known.token.given else token
-        held, name = await self._open(node, known), self.host_name(node)
+        context, name = await self._context(node, known), self.host_name(node)
+        route = await self.endpoint(node, service, known.port).find_route()
+        transport = httpx.AsyncHTTPTransport(verify=context, trust_env=False, uds=route.socket)
         headers = {"Accept-Encoding": "identity"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        url = self.etcd_url(node, service) + path
+        url = httpx.URL(self.etcd_url(node, service) + path, host=route.address)
         sent.note(f"{method} {path} to {service} on {node}")
         with traced.service(node, service, method, path, is_private=True) as record:
             try:
                 async with (
-                    httpx.AsyncClient(verify=held.context, trust_env=False, timeout=_STREAM_TIMEOUT) as http,
+                    httpx.AsyncClient(transport=transport, trust_env=False, timeout=_STREAM_TIMEOUT) as http,
                     http.stream(
                         method, url, content=content, headers=headers, extensions={"sni_hostname": name}
                     ) as reply,
@@ -242,19 +270,22 @@ class ClusterClients:
                     error, node, service, name=name, port=known.port, changing=method != "GET", status=status
                 ) from error
 
-    async def _open(self, node: str, service: Service) -> Held:
-        """Return the connections to a service. They are replaced if the CA's file or the trust settings changed."""
-        trust = self._trust
+    async def _context(self, node: str, service: Service) -> ssl.SSLContext:
         try:
-            context = await trust.for_client(service.verify_tls, service.certificate, service.key)
+            return await self._trust.for_client(service.verify_tls, service.certificate, service.key)
         except TrustError as error:
             remedy = "Correct `cluster.ca` or the service's `verify_tls` in the inventory."
             raise ServiceError(UNTRUSTED, node, service.name, f"the CA cannot be used: {error}", remedy) from None
-        key = (node, service.name)
+
+    async def _open(self, node: str, service: Service, route: Route, context: ssl.SSLContext) -> Held:
+        """Return the connections to a service. They are replaced if the CA's file or the trust settings changed."""
+        key = (node, service.name, route)
         held = self._held.get(key)
         if held is not None and held.context is context and held.tls is service.tls and time.monotonic() < held.until:
             return held
-        fresh = Held(self.address(node), self.host_name(node), trust, context, self._connecting, service.tls)
+        fresh = Held(
+            route.address, self.host_name(node), self._trust, context, self._connecting, service.tls, route.socket
+        )
         self._held[key] = fresh
         if held is not None:
             await held.retire()
@@ -278,7 +309,7 @@ class ClusterClients:
         known = self.inventory.services[service]
         nodes = self.nodes_of(service)
         held = self._etcd.get(service)
-        key = (known, self.inventory.ca, tuple(map(self.address, nodes)), _written(known.certificate, known.key))
+        key = (known, self.inventory.ca, nodes, tuple(map(self.address, nodes)), _written(known.certificate, known.key))
         if held is not None and held[0] == key:
             return held[1]
         try:
@@ -293,8 +324,15 @@ class ClusterClients:
         except (TrustError, SecretError) as error:
             raise ServiceError(UNTRUSTED, "", service, f"services.{service}: {error}") from None
         names = {self.etcd_url(node, service): (self.host_name(node), self.address(node)) for node in nodes}
-        client = EtcdClient(tuple(names), tls=context, login=login, names=names if known.tls else None)
-        client.nodes = {self.etcd_url(node, service): node for node in nodes}
+        members = {self.etcd_url(node, service): node for node in nodes}
+
+        def route_to(url: str) -> Endpoint | None:
+            return self.endpoint(members[url], service, known.port) if url in members else None
+
+        client = EtcdClient(
+            tuple(names), tls=context, login=login, names=names if known.tls else None, route_to=route_to
+        )
+        client.nodes = members
         if held is not None:
             self._replaced.append(held[1])  # a request may still be waiting for its answer
         self._etcd[service] = key, client
@@ -317,9 +355,18 @@ class ClusterClients:
         before, self.inventory = self.inventory, inventory
         if (inventory.ca, inventory.domain) != (before.ca, before.domain):
             self._trust = Trust(inventory.ca)
+        moved = set()
+        for place, endpoint in list(self._endpoints.items()):
+            node = endpoint.node
+            has_same_ssh = before.ssh == inventory.ssh and before.ssh_entries.get(node) == inventory.ssh_entries.get(
+                node
+            )
+            keeps_route = has_same_ssh or endpoint.route == Route(endpoint.address)
+            if node not in inventory.nodes or endpoint.address != self.address(node) or not keeps_route:
+                self._endpoints.pop(place).cancel_search()
+                moved.add(node)
         for key, held in list(self._held.items()):
-            gone = key[0] not in inventory.nodes or held.address != self.address(key[0])
-            if gone or held.trust is not self._trust:
+            if key[0] in moved or held.trust is not self._trust:
                 del self._held[key]
                 await held.retire()
 
@@ -328,8 +375,20 @@ class ClusterClients:
         for held in self._held.values():
             held.until = 0.0
 
+    def reconnect(self, node: str) -> None:
+        """Reach a node's services as a new client would. A firewall lets established connections pass, so those would
+        hide a port that an update has closed."""
+        for endpoint in self._endpoints.values():
+            if endpoint.node == node:
+                endpoint.reset()
+        for (owner, _, _), held in self._held.items():
+            if owner == node:
+                held.until = 0.0
+
     async def close(self) -> None:
         """Close every connection."""
+        for endpoint in self._endpoints.values():
+            endpoint.cancel_search()
         known, self._held = list(self._held.values()), {}
         for held in known:
             await held.close()

@@ -191,8 +191,9 @@ class HealthChecks:
         from plasmatui.cluster import dns  # dnspython is a twentieth of an engine's start, and few sites need it
 
         name = self._clients.inventory.domain or self._clients.host_name(node)
+        route = self._clients.endpoint(node, service.name, service.health_port or service.port).route
         try:
-            answer = await dns.ask(self._clients.address(node), service.port, name, limit=DNS_LIMIT)
+            answer = await dns.ask(route.address, service.port, name, limit=DNS_LIMIT)
         except TimeoutError:
             return None
         except (OSError, ValueError) as error:

@@ -50,6 +50,7 @@ class Held:
     context: ssl.SSLContext
     connecting: Connecting
     tls: bool = True
+    tunnel: str | None = None
     busy: int = 0
     retired: bool = False
     until: float = field(default_factory=lambda: time.monotonic() + RENEWED * random.uniform(0.5, 1.0))  # noqa: S311
@@ -63,7 +64,7 @@ class Held:
         line = next((line for line in self._lines if line.port == port), None)
         if line is None:
             context = self.context if self.tls else None
-            line = Line(self.address, self.name, context, self.connecting, CONNECT_LIMIT)
+            line = Line(self.address, self.name, context, self.connecting, CONNECT_LIMIT, self.tunnel)
         else:
             self._lines.remove(line)
         try:
@@ -79,7 +80,9 @@ class Held:
         """Send any request."""
         extensions: dict[str, object] = {"sni_hostname": self.name, "timeout": _TIMEOUT.as_dict()}
         if self._transport is None:
-            self._transport = httpx.AsyncHTTPTransport(verify=self.context, trust_env=False, limits=_LIMITS)
+            self._transport = httpx.AsyncHTTPTransport(
+                verify=self.context, trust_env=False, limits=_LIMITS, uds=self.tunnel
+            )
             extensions["trace"] = self.connecting.trace()
         headers = {"Host": f"{self.name}:{port}", **_HEADERS}
         if token:

@@ -45,12 +45,19 @@ class Line:
 
     Args:
         name: host name of the node, which its certificate must show. context: None without TLS.
-        limit: seconds for a connection, and for its handshake.
+        limit: seconds for a connection, and for its handshake. tunnel: a Unix socket that leads to the service.
     """
 
     def __init__(
-        self, address: str, name: str, context: ssl.SSLContext | None, connecting: Connecting, limit: float
+        self,
+        address: str,
+        name: str,
+        context: ssl.SSLContext | None,
+        connecting: Connecting,
+        limit: float,
+        tunnel: str | None = None,
     ) -> None:
+        self._tunnel = tunnel
         self._address = address
         self._race = None if _is_ip(address) else _RACE
         self._name = name
@@ -149,7 +156,10 @@ class Line:
         leave = await self._connecting.enter()
         try:
             async with asyncio.timeout(self._limit):
-                await loop.create_connection(lambda: stream, self._address, port, happy_eyeballs_delay=self._race)
+                if self._tunnel:
+                    await loop.create_unix_connection(lambda: stream, self._tunnel)
+                else:
+                    await loop.create_connection(lambda: stream, self._address, port, happy_eyeballs_delay=self._race)
             async with asyncio.timeout(self._limit):
                 await stream.opened()
         except TimeoutError as error:

@@ -153,6 +153,9 @@ def node_of(inventory: Inventory, id: str, name: str = "", raft_addr: str = "") 
         for node in inventory.nodes.values():
             if host in (node.production_ip, node.provisioning_ip):
                 return node.name
+        by_ssh = [node for node, entry in inventory.ssh_entries.items() if entry.address == host]
+        if len(by_ssh) == 1:
+            return by_ssh[0]
     return ""
 
 

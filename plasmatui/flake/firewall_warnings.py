@@ -108,13 +108,13 @@ def _addresses_of(inventory: Inventory, node: str) -> list[IpAddress]:
     return list(dict.fromkeys(addresses))
 
 
-def offline_lockout_warnings(firewall: Firewall) -> list[str]:
+def offline_lockout_warnings(firewall: Firewall, nodes: Collection[str]) -> list[str]:
     """Same as `lockout_warnings`, from this host's routes alone. They do not show where a jump host connects from."""
     inventory, recorded = firewall.inventory, firewall.hosts_to_record()
     sources = {}
     for node, source in firewall.routed_sources().items():
         jump = inventory.ssh_entries.get(node, SshEntry()).jump or inventory.ssh.jump
-        if jump in ("", "none") and source not in recorded:
+        if node in nodes and jump in ("", "none") and source not in recorded:
             sources[node] = source
     return lockout_warnings(firewall, sources, guessed=True)
 
@@ -123,7 +123,7 @@ def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
     firewall = generated_firewall(with_card(inventory))
     if firewall is None:
         return
-    for warning in offline_lockout_warnings(firewall):
+    for warning in offline_lockout_warnings(firewall, inventory.nodes):
         problems.warning(place_of(places, "flake"), warning)
     for service, warning in missing_rule_warnings(firewall, inventory.nodes).items():
         problems.warning(place_of(places, "services", service), warning)

@@ -100,7 +100,10 @@ class Openings:
 
     def covers(self, node: str) -> bool:
         """Whether a node has an address in the inventory's networks."""
-        return any(self._sources_of(self._inventory.nodes[node])) or any(self._ssh_sources_of(node))
+        return bool(self.sources_of(node) or self._ssh_sources_of(node))
+
+    def sources_of(self, node: str) -> Sources:
+        return tuple(self._sources_of(self._inventory.nodes[node]))
 
     def is_in_networks(self, address: IPv4Address) -> bool:
         return any(address in network for network in self._everybody)

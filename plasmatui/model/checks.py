@@ -166,6 +166,7 @@ CHECKS: Final = (
     Check("service-health", _CLUSTER, "every service of the nodes that are on is healthy"),
     Check("iam-login", _CLUSTER, "IAM accepts the cluster's token, and lists its users"),
     Check("node-reach", _CLUSTER, "the nodes reach the voters' service and raft ports"),
+    Check("node-firewall", _CLUSTER, "a generated firewall admits the address that this host comes from"),
     Check("flake-nodes", _HERE, "the flake evaluates and names every node"),
     Check("disks-named", _HERE, "every node's disks are named by id"),
     Check("tools", _HERE, "the programs that installations need are installed"),

@@ -260,6 +260,10 @@ class Host:
             raise CommandError("command-failed", f"{self.node}: found {clean_line(found, 60)!r} in {BOOT_ID}")
         return found
 
+    async def connection(self) -> asyncssh.SSHClientConnection:
+        """Return the shared connection, for a forwarded port. Raises as `run`."""
+        return (await self._connected()).connection
+
     async def check_sudo(self) -> None:
         """Check that sudo works, if it is used. Raises as `run`, with "sudo-refused" also for an optional sudo."""
         await self._connected()  # only then is it known who logs in

@@ -13,6 +13,7 @@ from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.host import Host
 from plasmatui.remote.hostkeys import Fingerprint, fingerprint_of
 from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.remote.jumps import Jump
 from plasmatui.remote.opener import CONNECT_LIMIT, Opener
 from plasmatui.remote.target import Role, Target, host_target, kexec_target, target_of
 from plasmatui.remote.trust import AcceptNew, Pinned, Strict, Trust
@@ -113,6 +114,10 @@ class Hosts:
             CommandError: id "ssh-refused": the node or its address is unknown.
         """
         return await self._opener.resolve(target_of(self._inventory, node, role))
+
+    async def jump(self, via: Target) -> Jump:
+        """Log in to the jump host of what `target` returned. Raises CommandError."""
+        return await self._opener.jump(via)
 
     def knows(self, target: Target) -> bool:
         """Whether a host key is known for what `target` returned. Raises CommandError if a file cannot be read."""

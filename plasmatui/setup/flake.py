@@ -106,7 +106,10 @@ def generate(files: Files, *, emergency_access: bool = False, new_password: bool
             tell_git(files.flake, [FIRST_MODULE])
         notes.append(f"Your own settings for all nodes go into {files.flake / FIRST_MODULE}.")
     firewall = Firewall(inventory, files.flake)
-    warnings = (*offline_lockout_warnings(firewall), *missing_rule_warnings(firewall, inventory.nodes).values())
+    warnings = (
+        *offline_lockout_warnings(firewall, inventory.nodes),
+        *missing_rule_warnings(firewall, inventory.nodes).values(),
+    )
     return [*notes, *map(str, kept), *(f"warning: {warning}" for warning in warnings)]
 
 

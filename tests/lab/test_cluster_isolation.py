@@ -5,6 +5,7 @@ import re
 from plasmatui.flake.node_configs import flake
 from plasmatui.inventory.loader import load
 from tests.lab.clusters.rack import HEAD, Operator, address, marks, rack_of, until
+from tests.lab.clusters.routed import load_rules
 from tests.lab.clusters.servers import Etcd
 
 pytestmark = marks("etcd", "etcdctl")
@@ -23,18 +24,6 @@ profiles: {{control: {{voter: true, services: [kv, status]}}}}
 nodes:
   n[1-3]: {{profile: control, production_ip: 10.99.0.11+, disks: [/dev/sda]}}
 """
-# As nixos/modules/services/networking/firewall-nftables.nix.
-RULESET = """\
-table inet nixos-fw {
-  chain input {
-    type filter hook input priority filter; policy drop;
-    iifname lo accept
-    ct state established,related accept
-    tcp dport 22 accept
-    RULES
-  }
-}
-"""
 
 
 def test_client_reaches_neither_raft_nor_the_store_while_health_checks_and_a_new_member_do(tmp_path):
@@ -42,7 +31,7 @@ def test_client_reaches_neither_raft_nor_the_store_while_health_checks_and_a_new
     rules = re.findall("ip saddr .*", flake(load(tmp_path / "inventory.yaml"))["nodes/n1/configuration.nix"])
     with rack_of(6) as rack:
         for node in ("n1", "n2", "n3", "n4"):
-            rack.must(f"ip netns exec {node} nft -f -", stdin=RULESET.replace("RULES", "\n".join(rules)))
+            load_rules(rack, node, "\n".join(rules))
         etcd = Etcd(rack, list(rack)[:3])
 
         def open_ports(place):

@@ -25,6 +25,7 @@ PROFILES = ("control-plane", "worker")
 NEED_REDFISH = {"bios-needs", "bios-profile", "hardware-minimum"}
 NOT_SIMULATED = {"tftp-loaders", "loader-architecture", "dhcp-port", "boot-service", "assets-served", "space-assets"}
 NOT_SIMULATED |= {"node-reach"}  # its nodes open no connections
+NOT_SIMULATED |= {"node-firewall"}
 UNARMED = {"after-hang"}  # no simulated watchdog runs
 HOST = {"space-assets"}
 """Skipped where this host has no directory of images, which it may have of its own."""
@@ -138,6 +139,7 @@ def test_a_healthy_rack_passes(rack: tuple[Site, PxeServer]) -> None:
         set(odd)
         - NEED_REDFISH
         - UNARMED
+        - {"node-firewall"}
         - {"log-recent", "boot-service", "space-store", "space-assets", "space-journal", "node-reach"}
         == set()
     ), odd

@@ -11,6 +11,7 @@ from plasmatui.cluster.errors import SILENT, ServiceError
 from plasmatui.cluster.etcd.client import Body, EtcdError
 from plasmatui.cluster.etcd.group import service_error
 from plasmatui.cluster.raft import Member, RaftGroup
+from plasmatui.inventory.inventory import SshEntry
 
 
 async def remove(clients: ClusterClients, group: RaftGroup, member: Member) -> str:
@@ -85,7 +86,15 @@ def peer_url(clients: ClusterClients, group: RaftGroup, node: str) -> str:
         host = clients.address(node) if ip_address(parts.hostname or "") else ""
     except ValueError:
         host = clients.host_name(node)
+    if known is not None and _peers_at_ssh_address(clients, known.node, parts.hostname):
+        host = clients.inventory.ssh_entries.get(node, SshEntry()).address or host
     return f"{parts.scheme}://{f'[{host}]' if ':' in host else host}:{parts.port or service.raft_port}"
+
+
+def _peers_at_ssh_address(clients: ClusterClients, member: str, host: str | None) -> bool:
+    """Whether the host of a member's peer URL is known only as its `ssh.address`, as in a VPN."""
+    ssh_address = clients.inventory.ssh_entries.get(member, SshEntry()).address
+    return host == ssh_address and host not in (clients.address(member), clients.host_name(member))
 
 
 async def _change(clients: ClusterClients, group: RaftGroup, path: str, body: Body, leaver: str) -> tuple[str, Body]:

@@ -9,9 +9,10 @@ from __future__ import annotations
 import asyncio
 import json
 import ssl
+import time
 from base64 import b64decode
 from binascii import Error as Base64Error
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, TypeAlias
 
@@ -20,6 +21,7 @@ import httpx
 from plasmatui.base import sent
 from plasmatui.base.tls import causes, verified
 from plasmatui.cluster.certificate import end as certificate_end
+from plasmatui.cluster.endpoint import Endpoint, Route
 from plasmatui.text import clean_line
 from plasmatui.trace import traced
 
@@ -31,6 +33,10 @@ WRITE_LIMIT: Final = 8.0
 """Seconds for one member to answer a write. Without a majority, etcd itself gives up after 7 seconds."""
 QUIET_LIMIT: Final = 60.0
 """Seconds without a message after which a watch ends."""
+TUNNEL_DELAY: Final = 3.0
+"""Further seconds for a request through SSH, which may first have to log in."""
+POOL_PAUSE: Final = WRITE_LIMIT + 5.0
+"""Seconds after which every earlier connection has ended, if none is used again: httpx keeps an idle one for 5."""
 BODY_LIMIT: Final = 16 * 1024 * 1024
 _READS: Final = frozenset(
     {"kv/range", "cluster/member/list", "maintenance/status", "lease/timetolive", "lease/leases", "auth/authenticate"}
@@ -72,6 +78,7 @@ class EtcdClient:
         tls: for `https`; contains the client certificate if etcd requires one. None: the system's CAs.
         login: user and password, if etcd's auth is on. Its client certificates must not have a common name then.
         names: names by endpoint, of which its certificate must contain one; without an entry, the URL's host.
+        route_to: chooses the routes to a client URL. Without it, all connections are direct.
 
     Attributes:
         ends: when the certificate of each endpoint that has answered expires, in Unix seconds.
@@ -85,7 +92,9 @@ class EtcdClient:
         tls: ssl.SSLContext | None = None,
         login: tuple[str, str] | None = None,
         names: Mapping[str, Sequence[str]] | None = None,
+        route_to: Callable[[str], Endpoint | None] | None = None,
     ) -> None:
+        self._route_to = route_to
         self.endpoints = [endpoint.rstrip("/") for endpoint in endpoints]
         self._login = login
         self._names = {endpoint.rstrip("/"): list(some) for endpoint, some in (names or {}).items()}
@@ -95,7 +104,8 @@ class EtcdClient:
         self._suspect = False
         self._sending: set[asyncio.Task[httpx.Response]] = set()
         secure = any(endpoint.startswith("https") for endpoint in self.endpoints)
-        self._http = httpx.AsyncClient(trust_env=False, follow_redirects=False, verify=tls or (secure and verified()))
+        self._verify = tls or (secure and verified())
+        self._pools: dict[tuple[str | None, bool], httpx.AsyncClient] = {}
 
     async def __aenter__(self) -> EtcdClient:
         return self
@@ -107,7 +117,8 @@ class EtcdClient:
         for task in self._sending:
             task.cancel()
         await asyncio.gather(*self._sending, return_exceptions=True)
-        await self._http.aclose()
+        for pool in list(self._pools.values()):
+            await pool.aclose()
 
     # --- requests ----------------------------------------------------------------------------------------------
 
@@ -260,11 +271,26 @@ class EtcdClient:
         """Send a request and return the answer before its body is read. `limit` covers the whole answer; None: the
         reader has its own limit."""
         member = "/".join(url.split("/")[:3])
-        timeout = httpx.Timeout(limit or QUIET_LIMIT, connect=min(CONNECT_LIMIT, limit or CONNECT_LIMIT))
-        request = self._http.build_request(method, url, json=body, headers=dict(headers or {}), timeout=timeout)
+        endpoint = self._route_to(member) if self._route_to else None
+        keep_alive = endpoint is None or time.monotonic() > endpoint.reset_at + POOL_PAUSE
+
+        async def send(route: Route) -> tuple[httpx.Response, float | None]:
+            delay = TUNNEL_DELAY if route.tunnel else 0.0
+            connect = min(CONNECT_LIMIT, limit or CONNECT_LIMIT)
+            timeout = httpx.Timeout((limit or QUIET_LIMIT) + delay, connect=connect + delay)
+            pool = self._pool(route.socket, keep_alive=keep_alive)
+            routed = httpx.URL(url, host=route.address)
+            request = pool.build_request(method, routed, json=body, headers=dict(headers or {}), timeout=timeout)
+            async with asyncio.timeout(None if limit is None else limit + delay) as deadline:
+                return await self._send_whole(pool, request, member), deadline.when()
+
         try:
-            async with asyncio.timeout(limit):
-                answer = await self._send_whole(request, member)
+            if endpoint is None:
+                answer, end = await send(Route(httpx.URL(url).host))
+            else:
+                changing = method != "GET" and url.partition("/v3/")[2] not in _READS
+                answer, end = await endpoint.send(send, changing=changing)
+            async with asyncio.timeout_at(end):
                 if (stream := answer.extensions.get("network_stream")) is not None:
                     self.ends[member] = certificate_end(stream.get_extra_info("ssl_object"))
                 try:
@@ -275,13 +301,20 @@ class EtcdClient:
             unsent = isinstance(error, httpx.ConnectError | httpx.ConnectTimeout)
             raise EtcdError(_cause(error, limit), member, uncertain=not unsent) from error
 
-    async def _send_whole(self, request: httpx.Request, member: str) -> httpx.Response:
+    def _pool(self, tunnel: str | None, *, keep_alive: bool) -> httpx.AsyncClient:
+        if (tunnel, keep_alive) not in self._pools:
+            limits = httpx.Limits(max_connections=100, max_keepalive_connections=20 if keep_alive else 0)
+            transport = httpx.AsyncHTTPTransport(verify=self._verify, trust_env=False, limits=limits, uds=tunnel)
+            self._pools[tunnel, keep_alive] = httpx.AsyncClient(trust_env=False, transport=transport)
+        return self._pools[tunnel, keep_alive]
+
+    async def _send_whole(self, pool: httpx.AsyncClient, request: httpx.Request, member: str) -> httpx.Response:
         """As `_send`, but a cancel does not stop the request halfway. httpx would leave its new connection open and
         silent, and while one like that exists, etcd does not end on SIGTERM (seen with 3.5.16)."""
         wanted = True
 
         async def send() -> httpx.Response:
-            answer = await self._send(request, member)
+            answer = await self._send(pool, request, member)
             if not wanted:
                 await answer.aclose()
             return answer
@@ -302,7 +335,7 @@ class EtcdClient:
                 await sending.result().aclose()
             raise
 
-    async def _send(self, request: httpx.Request, member: str) -> httpx.Response:
+    async def _send(self, pool: httpx.AsyncClient, request: httpx.Request, member: str) -> httpx.Response:
         """Send a request and return the answer before its body is read. Check that the member's certificate has one
         of its names."""
         names = self._names.get(member, [])
@@ -310,7 +343,7 @@ class EtcdClient:
             if names:
                 request.extensions["sni_hostname"] = names[0]
             try:
-                return await self._http.send(request, stream=True)
+                return await pool.send(request, stream=True)
             except httpx.ConnectError as error:
                 if tries <= 1 or not _other_name(error):
                     raise

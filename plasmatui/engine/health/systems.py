@@ -3,6 +3,8 @@ stops."""
 
 from __future__ import annotations
 
+import asyncio
+import importlib
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
@@ -16,6 +18,8 @@ from plasmatui.text import clean_line
 
 if TYPE_CHECKING:  # asyncssh and httpx take a fifth of a second each
     from plasmatui.cluster.clients import ClusterClients
+    from plasmatui.cluster.endpoint import Endpoint, Route
+    from plasmatui.engine.health.service_routes import ServiceRoutes
     from plasmatui.remote.hosts import Hosts
 
 
@@ -31,6 +35,7 @@ class Systems:
         self.keys = HostKeyFile(paths.known_hosts, inventory)
         self._hosts: Hosts | None = None
         self._cluster: ClusterClients | None = None
+        self._routes: ServiceRoutes | None = None
 
     @property
     def hosts(self) -> Hosts:
@@ -49,8 +54,16 @@ class Systems:
         if self._cluster is None:
             from plasmatui.cluster.clients import ClusterClients
 
-            self._cluster = ClusterClients(self._inventory)
+            self._cluster = ClusterClients(self._inventory, self._find_route)
         return self._cluster
+
+    async def _find_route(self, endpoint: Endpoint) -> Route:
+        await asyncio.to_thread(importlib.import_module, "plasmatui.engine.health.service_routes")  # it is slow
+        from plasmatui.engine.health.service_routes import ServiceRoutes
+
+        if self._routes is None:
+            self._routes = ServiceRoutes(lambda: self._inventory, self.hosts)
+        return await self._routes.find(endpoint)
 
     async def take_over_keys(self) -> frozenset[str]:
         """Give the engine the host keys in the site's folder. Return the systems that have one."""
@@ -82,7 +95,9 @@ class Systems:
 
     async def close(self) -> None:
         """Close every connection."""
-        if self._hosts is not None:
-            await self._hosts.close()
         if self._cluster is not None:
             await self._cluster.close()
+        if self._routes is not None:
+            await self._routes.close()
+        if self._hosts is not None:
+            await self._hosts.close()

@@ -59,8 +59,9 @@ async def certificate_of(site: Site, node: str, service: str) -> bytes:
     clients = site.cluster()
     port = site.inventory().services[service].health_port
     assert port is not None
+    route = await clients.endpoint(node, service, port).find_route()
     try:
-        return await shown_certificate(clients.address(node), port, clients.host_name(node), unverified())
+        return await shown_certificate(route.address, port, clients.host_name(node), unverified(), route.socket)
     except OSError:  # includes TimeoutError
         return b""
 

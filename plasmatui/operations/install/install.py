@@ -47,6 +47,7 @@ from plasmatui.operations.install.system import system_steps, wait_system
 from plasmatui.operations.kind import does
 from plasmatui.operations.power.netboot import leave_to_disk, without_installers
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.firewall_notes import firewall_notes
 from plasmatui.operations.runner.generating import refresh_flake
 from plasmatui.operations.runner.roles import services_of
 from plasmatui.operations.runner.site import Site
@@ -331,6 +332,8 @@ async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[nix_disks.Disk, 
             missing = await missing_programs(installer(work))
             for warning in check_programs(work.node, missing, configuration, uefi=seen.hardware.uefi):
                 work.log(f"Warning: {warning}.")
+            for warning in await firewall_notes(work.site, [work.node], [work.node], lambda _: installer(work)):
+                work.log(f"Warning: {warning}")
         is_checked = work.is_planned("check-running") or work.history.was_begun("disko")
         if inventory.is_ssh_only(work.node) and not is_checked:
             await check_reachable(work, installer(work), configuration, has_trial=False)

@@ -246,6 +246,7 @@ async def wait_healthy(
         NodeFailedError: "service-unhealthy", "quorum-at-risk", "activation-failed" ... with what is wrong; or as
             `require_subject`.
     """
+    work.site.cluster().reconnect(work.node)
     loop = asyncio.get_running_loop()
     begin = healthy_since = loop.time()
     deadline, passed, restarts = begin + settle, 0, _Restarts(work, before)

@@ -23,7 +23,7 @@ from plasmatui.operations.runner.claims import Access, Claim
 from plasmatui.operations.runner.contract import Contract, entry_is_outdated
 from plasmatui.operations.runner.down import is_seen_down
 from plasmatui.operations.runner.hazard_check import with_hazards
-from plasmatui.operations.runner.locking import building_from, locked, with_flake
+from plasmatui.operations.runner.locking import building_from, builds, locked, with_flake
 from plasmatui.operations.runner.logout import logout_warning
 from plasmatui.operations.runner.outlook import Outlook, with_larger_batch
 from plasmatui.operations.runner.ports import Absence, Judgement
@@ -99,6 +99,10 @@ async def _plan(
     notes: tuple[str, ...] = (other,) if other else ()
     notes += boot_notes
     notes += (unlocked,) if unlocked else ()
+    if builds(order):
+        from plasmatui.operations.runner.firewall_notes import plan_notes
+
+        notes += tuple(await plan_notes(order, [plan.node for plan in plans if not plan.skipped], site))
     notes += await _agent_note(plans, site) if disturbed else ()
     notes += await logout_warning() if disturbed else ()
     contract.order = order = with_flake(order, flake)

@@ -8,6 +8,7 @@ import json
 import socket
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -17,6 +18,7 @@ from hypothesis import strategies as st
 from plasmatui.cluster import clients as module
 from plasmatui.cluster import held
 from plasmatui.cluster.clients import ClusterClients, clock_skew
+from plasmatui.cluster.endpoint import Route
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.shapes import Altered, cleaned, flat, mapping, records, usable_id
 from plasmatui.inventory.secrets import Secret
@@ -345,3 +347,14 @@ def test_clock_skew(date: str, skew: float | None) -> None:
 @given(st.text(max_size=60))
 def test_any_date_is_a_skew_or_none(date: str) -> None:
     assert clock_skew(date, 1_700_000_000.0, 0.2) is None or isinstance(clock_skew(date, 0.0, 0.2), float)
+
+
+async def test_reconnect_gives_up_tunnels_and_established_connections(issuer: Issuer) -> None:
+    async with rig(issuer, ("iam",)) as it:
+        it.answer("iam", "GET /health", HEALTHY)
+        await it.clients.get("node01", "iam", "/health")
+        endpoint = it.clients.endpoint("node01", "iam", it.clients.inventory.services["iam"].port)
+        endpoint.route = Route(endpoint.address, Mock(path="/nonexistent"))
+        it.clients.reconnect("node01")
+        await it.clients.get("node01", "iam", "/health")
+        assert it.servers["node01", "iam"].connections == 2

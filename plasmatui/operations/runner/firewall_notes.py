@@ -1,0 +1,46 @@
+"""What an installation or an update says about the generated firewall, before it changes a node."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection
+from typing import TYPE_CHECKING
+
+from plasmatui.flake.firewall import generated_firewall
+from plasmatui.flake.firewall_warnings import lockout_warnings, missing_rule_warnings, offline_lockout_warnings
+from plasmatui.model.operation import InstallOrder, Order, UpdateOrder
+from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.ssh import installer_host
+from plasmatui.remote.node_firewall import read_sources
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+
+async def plan_notes(order: Order, nodes: Collection[str], site: Site) -> list[str]:
+    if isinstance(order, InstallOrder) and not order.kexec:
+        return await firewall_notes(site, nodes, nodes, lambda node: installer_host(site, node, "plan"))
+    running = nodes
+    if not isinstance(order, InstallOrder | UpdateOrder):
+        running = [node for node in nodes if site.state(node).holds_system]
+    return await firewall_notes(site, nodes, running, lambda node: site.hosts().system(node))
+
+
+async def firewall_notes(
+    site: Site, nodes: Collection[str], running: Collection[str], host_of: Callable[[str], Host]
+) -> list[str]:
+    """The `running` nodes are asked where this host comes from. For the others, its own routes must do."""
+    inventory = site.inventory()
+    firewall = await asyncio.to_thread(generated_firewall, inventory)
+    if firewall is None:
+        return []
+    sources = await read_sources(inventory, firewall.services.keys() & running, host_of)
+
+    def warnings() -> list[str]:
+        return [
+            *lockout_warnings(firewall, sources),
+            *offline_lockout_warnings(firewall, set(nodes) - sources.keys()),
+            *missing_rule_warnings(firewall, nodes).values(),
+        ]
+
+    return await asyncio.to_thread(warnings)

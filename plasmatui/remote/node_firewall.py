@@ -1,0 +1,98 @@
+"""What a running node says about its firewall, and about the address that this host comes from."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Callable, Iterable
+from ipaddress import IPv4Address, IPv4Network, summarize_address_range
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.base import sent
+from plasmatui.base.routing import as_ipv4, is_loopback, own_address_towards
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.openings import service_address
+from plasmatui.model.command import CommandError
+from plasmatui.text import decode
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+TIMEOUT: Final = 10.0
+
+_NIXOS_TABLE: Final = "table inet nixos-fw {"
+_ACCEPT: Final = re.compile(r"ip saddr ([\d./,{} -]+) tcp dport [\d,{} -]+ accept")
+_PORTS: Final = re.compile(r"\b(?:tcp|th) dport (\{[\d, -]+\}|[\d-]+)")
+_BLOCKS: Final = re.compile(r"\b(?:drop|reject)\b")
+_RANGE: Final = re.compile(r"([\d./]+)(?:-([\d.]+))?")
+
+
+async def read_source(host: Host, address: str) -> IPv4Address | None:
+    """Return where a node sees the requests come from that this host sends to `address`. Raises CommandError."""
+    with sent.listening(None):
+        ran = await host.run(("printenv", "SSH_CONNECTION"), limit=TIMEOUT, sudo=False)  # sudo drops the variable
+    login = as_ipv4(decode(ran.out).partition(" ")[0])
+    target = host.target
+    if target.via is not None or not address or address == target.address:
+        return login
+    # The login shows NAT only for its own path, and an installer or a VPN may be behind another NIC of this host.
+    to_service = await asyncio.to_thread(own_address_towards, address)
+    to_login = await asyncio.to_thread(own_address_towards, target.address)
+    return login if to_service == to_login else as_ipv4(to_service)
+
+
+async def read_sources(
+    inventory: Inventory, nodes: Iterable[str], host_of: Callable[[str], Host]
+) -> dict[str, IPv4Address]:
+    """Same as `read_source`, for the services of those nodes that answer in time."""
+
+    async def read(node: str) -> IPv4Address | None:
+        try:
+            async with asyncio.timeout(TIMEOUT):
+                return await read_source(host_of(node), service_address(inventory, node))
+        except (CommandError, TimeoutError):
+            return None
+
+    asked = [node for node in nodes if not is_loopback(service_address(inventory, node))]
+    sources = await asyncio.gather(*map(read, asked))
+    return {node: source for node, source in zip(asked, sources, strict=True) if source and not source.is_loopback}
+
+
+async def read_allow_list(host: Host, port: int) -> frozenset[IPv4Network]:
+    """Return `allow_list` for the rules that a node runs. Raises CommandError."""
+    with sent.listening(None):
+        ran = await host.run(("nft", "--stateless", "list", "ruleset"), limit=TIMEOUT, check=True)
+    return await asyncio.to_thread(allow_list, decode(ran.out), port)
+
+
+def allow_list(ruleset: str, port: int) -> frozenset[IPv4Network]:
+    """Return the sources that rules of the generated form admit to a TCP port. There are none if any rule blocks that
+    port by its number, because its clients may then be blocked too."""
+    sources: set[IPv4Network] = set()
+    table = ""
+    try:
+        for line in map(str.strip, ruleset.splitlines()):
+            if line.startswith("table "):
+                table = line
+            if not _names_port(line, port):
+                continue
+            if _BLOCKS.search(line):
+                return frozenset()
+            if table == _NIXOS_TABLE and (rule := _ACCEPT.fullmatch(line)):
+                sources.update(_networks(rule[1]))
+    except ValueError:
+        return frozenset()
+    return frozenset(sources)
+
+
+def _names_port(line: str, port: int) -> bool:
+    ranges = _RANGE.findall(" ".join(_PORTS.findall(line)))
+    return any(int(first) <= port <= int(last or first) for first, last in ranges)
+
+
+def _networks(text: str) -> Iterable[IPv4Network]:
+    for first, last in _RANGE.findall(text):
+        if last:  # nft joins adjacent networks
+            yield from summarize_address_range(IPv4Address(first), IPv4Address(last))
+        else:
+            yield IPv4Network(first)
