@@ -66,6 +66,7 @@ from plasmatui.engine.shells import ShellRequests
 from plasmatui.engine.state.batch import KEPT_EVENTS
 from plasmatui.engine.state.installed import InstalledSystems
 from plasmatui.engine.state.marks import MarkRequests
+from plasmatui.engine.state.monitored_time import MonitoredTime
 from plasmatui.engine.state.past import PastRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.engine.team.consoles import TeamConsoles
@@ -164,6 +165,7 @@ class Engine:
         self._backend: Backend = backend(inventory, self._event, self._consoles.on_data)
         self._watch.boots.event_logs.read = lambda node: self._backend.controller(node).sel()
         self._memory = Memory(journal)
+        self._monitored_time = MonitoredTime(self._memory, self._is_heard)
         self.lost_journal = LostJournal(paths, self._store)
         self._heritage = PreviousEngine(self._memory, self._consoles, self._store, journal, self._tasks.spawn)
         self._marks = MarkRequests(self._store, self._memory)
@@ -321,7 +323,9 @@ class Engine:
             checks=checks,
             pxe=self._pxe,
             marks=self._marks,
-            past=PastRequests(self._store, PastJournal(journal), self._watch.boots, self._consoles),
+            past=PastRequests(
+                self._store, PastJournal(journal), self._watch.boots, self._consoles, self._monitored_time
+            ),
             looks=self._looks,
             pending=self._pending,
             failed=self._failed,
@@ -441,6 +445,7 @@ class Engine:
         self._tasks.spawn(self._workloads.run(), "workloads")
         self._tasks.spawn(self._looks.run(self._is_heard), "looks at systems")
         self._tasks.spawn(self._hardware.rounds.run(self._is_heard), "sensors")
+        self._tasks.spawn(self._monitored_time.run(), "monitored time")
         self._tasks.spawn(self._why_off.run(), "why machines are off")
         self._tasks.spawn(self._plan_checks.run(), "plan checks")
         self._tasks.spawn(self._notifier.collect(), "messages")

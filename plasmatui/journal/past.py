@@ -10,7 +10,7 @@ import msgspec
 from plasmatui.journal import operations
 from plasmatui.journal.records import UNREADABLE
 from plasmatui.journal.sqlite import SqliteJournal
-from plasmatui.model.event import Event, EventLine
+from plasmatui.model.event import OF_FINDINGS, Event, EventLine
 from plasmatui.model.health import GroupState, NodeServices
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord
@@ -103,6 +103,16 @@ class PastJournal:
             return tuple((number, _decoded(blob)) for number, blob in rows)
 
         return await self._journal.read(read, tuple[tuple[int, Event | None], ...]())
+
+    async def findings(self, since: float) -> tuple[Event, ...]:
+        """Return the newest `CHUNK` events after a time that raise or clear a finding, oldest first."""
+
+        def read(connection: sqlite3.Connection) -> tuple[Event, ...]:
+            query = "SELECT payload FROM events WHERE wall > ? AND kind IN (?, ?) AND text != '' ORDER BY number DESC"
+            rows = connection.execute(f"{query} LIMIT ?", (since, *OF_FINDINGS, CHUNK)).fetchall()
+            return tuple(event for (blob,) in reversed(rows) if (event := _decoded(blob)) is not None)
+
+        return await self._journal.read(read, tuple[Event, ...]())
 
     async def lines(self, upto: int, limit: int) -> tuple[EventLine, ...]:
         """Return the newest events with text up to a number, oldest first."""

@@ -72,6 +72,7 @@ REQUEST_ROLES: dict[type, Role] = {
     pxe.RollBackImage: Role.ADMIN,
     pxe.AskDrift: Role.VIEWER,
     pxe.AskDriftDiff: Role.VIEWER,
+    past.AskFaultHistory: Role.VIEWER,
     past.AskPast: Role.VIEWER,
     past.AskTimelineAt: Role.VIEWER,
     past.ConsoleAt: Role.VIEWER,

@@ -12,7 +12,7 @@ from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem, Replication, Trend
 from plasmatui.model.node import ConsoleState, Node, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, OperationSummary, Plan
-from plasmatui.model.past import Past
+from plasmatui.model.past import FaultHistory, Past
 from plasmatui.model.power_report import RestorePolicy
 from plasmatui.model.pxe import ImageProgress, ImageVerified, PxeReply
 from plasmatui.model.requests import PlanOrder
@@ -359,6 +359,7 @@ ReplyBody = (
     | Certificates
     | PxeReply
     | Past
+    | FaultHistory
     | Trends
     | Replications
     | Journal

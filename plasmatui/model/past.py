@@ -59,4 +59,27 @@ class AskTimelineAt(msgspec.Struct, frozen=True, tag="timeline-at"):
     limit: int = 5
 
 
-PastRequest = AskPast | ConsoleAt | AskTimelineAt
+class AskFaultHistory(msgspec.Struct, frozen=True, tag="fault-history"):
+    """Ask for the errors and restarts of nodes after a time (Unix seconds). Reply: `FaultHistory`."""
+
+    since: float
+
+
+class PastFault(msgspec.Struct, frozen=True):
+    """A finding that a node has had `count` times, from the first `begin` to the last `end` (0: none is recorded)."""
+
+    node: str
+    id: str
+    begin: float
+    end: float = 0.0
+    count: int = 1
+
+
+class FaultHistory(msgspec.Struct, frozen=True, tag="fault-history"):
+    """`unmonitored`: the seconds of that time in which the nodes were not monitored."""
+
+    faults: tuple[PastFault, ...] = ()
+    unmonitored: float = 0.0
+
+
+PastRequest = AskPast | AskFaultHistory | ConsoleAt | AskTimelineAt

@@ -189,6 +189,7 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         wire.AskOperationLog(1, "n1"),
         wire.ListOperations(),
         wire.ListEvents(),
+        wire.AskFaultHistory(0.0),
         wire.ListAudit(),
         wire.ConsoleOpen("n1"),
         wire.ConsolePen("n1"),

@@ -402,6 +402,8 @@ class FakeWorld:
             return wire.Operations(tuple(self.operations.values()))
         if isinstance(body, wire.ListEvents):
             return wire.Events(())
+        if isinstance(body, wire.AskFaultHistory):
+            return wire.FaultHistory()
         if isinstance(body, wire.ListAudit):
             return wire.Audit(self.audit)
         if isinstance(body, wire.ConsoleOpen):

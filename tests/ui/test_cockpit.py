@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.model.facts import Identity, NodeFacts, SystemFacts, SystemKind, WorkloadFacts
 from plasmatui.model.failed import FailedOperation
@@ -281,13 +282,25 @@ async def test_what_happened_while_the_screen_was_closed_is_said(cockpit, tmp_pa
             number, RollbackOrder(), "anna", "", end - 60, OperationState.DONE, done, Pace(), end
         )
     world.states["node009"] = replace(world.states["node009"], findings=(MISSING,))
+    faults = (
+        wire.PastFault("node003", "disk-full", NOW - 550, NOW - 20, count=3),
+        wire.PastFault("node001", "node-down", NOW - 500, NOW - 210),
+        wire.PastFault("node002", "node-down", NOW - 490, NOW - 200),
+        wire.PastFault("node002", "restarted", NOW - 200),
+    )
+    world.answers[wire.AskFaultHistory] = lambda *_: wire.FaultHistory(faults, unmonitored=60.0)
     write(tmp_path / "screen.json", Kept(seen=NOW - 600))
     async with cockpit(world, keep=tmp_path / "screen.json") as ui:
         await ui.settle(lambda: ui.toasts())
         assert ui.context.notices[0].text.splitlines() == [
             "While you were away, since 22:03:20Z:",
-            "node009: kernel-missing",
+            "node[001-002]: node-down at 22:05:00Z, for 5m",
+            "node002: restarted at 22:10:00Z",
+            "node003: disk-full 3 times since 22:04:10Z",
+            f"node009: kernel-missing at {units.clock(MISSING.since)}",
             "operation 2 rollback node004: done",
+            "The nodes were not monitored for 1m.",
+            "To keep monitoring them, set up alerts: `plasmatui help hooks`.",
         ]
 
 

@@ -16,6 +16,8 @@ from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.as_of import boots_at, operations_at
 from plasmatui.engine.state.batch import KEPT_EVENTS
+from plasmatui.engine.state.fault_history import faults_of
+from plasmatui.engine.state.monitored_time import MonitoredTime
 from plasmatui.engine.state.reducer import reduce
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.past import PastJournal
@@ -62,18 +64,27 @@ def replay(known: Known, events: tuple[tuple[int, Event | None], ...]) -> None:
 
 
 class PastRequests:
-    """Answers `AskPast`, `ConsoleAt` and `AskTimelineAt`."""
+    """Answers `AskPast`, `AskFaultHistory`, `ConsoleAt` and `AskTimelineAt`."""
 
-    def __init__(self, store: Store, journal: PastJournal, boots: BootWatch, consoles: ConsoleHub) -> None:
+    def __init__(
+        self, store: Store, journal: PastJournal, boots: BootWatch, consoles: ConsoleHub, monitored: MonitoredTime
+    ) -> None:
+        self._monitored = monitored
         self._store = store
         self._journal = journal
         self._boots = boots
         self._consoles = consoles
         self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
             wire.AskPast: self._past,
+            wire.AskFaultHistory: self._fault_history,
             wire.ConsoleAt: self._console,
             wire.AskTimelineAt: self._timeline,
         }
+
+    async def _fault_history(self, _: Session, __: int, body: wire.AskFaultHistory) -> wire.ReplyBody:
+        events = await self._journal.findings(body.since)
+        faults = faults_of(event for event in events if event.node in self._store.nodes)
+        return wire.FaultHistory(faults, self._monitored.unmonitored_since(body.since))
 
     async def _past(self, _: Session, __: int, body: wire.AskPast) -> wire.ReplyBody:
         try:

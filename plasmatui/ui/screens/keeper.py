@@ -80,7 +80,9 @@ class Keeper:
         reply = await context.link.ask(wire.ListOperations(MISSED, summaries=True))
         assert isinstance(reply, wire.Operations)
         unreported = [record for record in reply.operations if record.number not in self._main.operations.followed]
-        text, severity = missed(since, context.store.clock(), unreported, context.store.states.values())
+        history = await context.link.ask(wire.AskFaultHistory(since))
+        assert isinstance(history, wire.FaultHistory)
+        text, severity = missed(since, context.store.clock(), unreported, context.store.states.values(), history)
         if text:
             self._main.tell(text, severity)
 

@@ -6,17 +6,25 @@ from collections.abc import Iterable
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.health import KEEPS_RESTARTING, NODE_DOWN, POWER_LOST, RESTARTED
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord
+from plasmatui.model.past import FaultHistory, PastFault
 from plasmatui.model.words import OperationState, Severity
 from plasmatui.report.operation import node_set, order_text
 
 SHOWN = 6
 """Lines that are shown. Further ones are counted."""
 
+TOGETHER = 180.0
+"""Seconds within which the same fault of several nodes shares a line."""
+
+SHORTEST_GAP = 30.0
+"""Seconds without monitoring that are worth a line. A restart of the engine takes less."""
+
 
 def missed(
-    since: float, now: float, operations: Iterable[OperationRecord], states: Iterable[NodeState]
+    since: float, now: float, operations: Iterable[OperationRecord], states: Iterable[NodeState], history: FaultHistory
 ) -> tuple[str, str]:
     """Return the text of a toast about the time after `since` (Unix seconds), "" if nothing happened, and its
     severity. What went wrong comes first."""
@@ -28,16 +36,56 @@ def missed(
         (bad if failed else good).append(
             f"{head} failed on {fold(failed)}" if failed else f"{head} {nodes}: {record.state}"
         )
-    found: dict[str, list[str]] = {}
+    faults = _with_open_faults(history.faults, states, since)
+    lines = [*bad, *_fault_lines(faults, now), *good]
+    more = [f"and {len(lines) - SHOWN} more"] if lines[SHOWN:] else []
+    shown = [*lines[:SHOWN], *more]
+    if history.unmonitored >= SHORTEST_GAP:
+        shown.append(f"The nodes were not monitored for {units.age(history.unmonitored)}.")
+        shown.append("To keep monitoring them, set up alerts: `plasmatui help hooks`.")
+    if not shown:
+        return "", "information"
+    text = "\n".join([f"While you were away, since {units.moment(since, now)}:", *shown])
+    if bad or faults:
+        return text, "error"
+    return text, "warning" if good else "information"
+
+
+def _with_open_faults(recorded: Iterable[PastFault], states: Iterable[NodeState], since: float) -> list[PastFault]:
+    """Some findings, such as those of a BMC, have no event of their own."""
+    faults = {(each.node, each.id): each for each in recorded}
     for state in states:
         for finding in state.findings:
             if finding.severity is Severity.ERROR and finding.since > since:
-                found.setdefault(finding.id, []).append(state.name)
-    bad += [f"{fold(names)}: {id_}" for id_, names in found.items()]
-    lines = [*bad, *good]
-    if not lines:
-        return "", "information"
-    more = [f"and {len(lines) - SHOWN} more"] if lines[SHOWN:] else []
-    return "\n".join(
-        [f"While you were away, since {units.moment(since, now)}:", *lines[:SHOWN], *more]
-    ), "error" if bad else "warning"
+                faults.setdefault((state.name, finding.id), PastFault(state.name, finding.id, finding.since))
+    return list(faults.values())
+
+
+def _fault_lines(faults: Iterable[PastFault], now: float) -> list[str]:
+    groups: list[list[PastFault]] = []
+    for fault in sorted(faults, key=lambda each: (each.id, bool(each.end), each.count, each.begin)):
+        if groups and _is_same_incident(groups[-1][0], fault):
+            groups[-1].append(fault)
+        else:
+            groups.append([fault])
+    groups.sort(key=lambda group: (not _is_outage(group[0]), group[0].begin))
+    return [f"{fold(each.node for each in group)}: {group[0].id} {_times(group, now)}" for group in groups]
+
+
+def _is_same_incident(first: PastFault, other: PastFault) -> bool:
+    is_simultaneous = other.begin - first.begin <= TOGETHER and abs(other.end - first.end) <= TOGETHER
+    return (first.id, first.count) == (other.id, other.count) and is_simultaneous
+
+
+def _is_outage(fault: PastFault) -> bool:
+    return fault.id in (NODE_DOWN, POWER_LOST, RESTARTED, KEEPS_RESTARTING)
+
+
+def _times(group: list[PastFault], now: float) -> str:
+    first = group[0]
+    begin = units.moment(first.begin, now)
+    if first.count > 1:
+        return f"{first.count} times since {begin}"
+    if not first.end or first.id == RESTARTED:
+        return f"at {begin}"
+    return f"at {begin}, for {units.age(max(each.end for each in group) - first.begin)}"

@@ -1,0 +1,72 @@
+"""Remember when the nodes were monitored, so that a quiet night can be told from one in which nobody looked."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+
+from plasmatui.journal.memory import Memory
+
+MONITORED: Final = "monitored-periods"
+"""Journal key."""
+
+TICK: Final = 5.0
+SAVE_INTERVAL: Final = 60.0
+MAX_PERIODS: Final = 100
+
+
+class _Period(msgspec.Struct, array_like=True):
+    """In Unix seconds."""
+
+    begin: float
+    end: float
+
+
+_DECODER: Final = msgspec.msgpack.Decoder(list[_Period])
+
+
+class MonitoredTime:
+    def __init__(self, memory: Memory, is_monitoring: Callable[[], bool]) -> None:
+        self._memory = memory
+        self._is_monitoring = is_monitoring
+        self._periods: list[_Period] = []
+
+    async def run(self) -> None:
+        """Keep the record until cancelled."""
+        self._periods = self._memory.read_one(MONITORED, _DECODER.decode, list[_Period]()) or []
+        self._extend()
+        saved_at = time.monotonic()
+        try:
+            while True:
+                await asyncio.sleep(TICK)
+                if self._is_monitoring():
+                    self._extend()
+                if time.monotonic() - saved_at >= SAVE_INTERVAL:
+                    self._save()
+                    saved_at = time.monotonic()
+        finally:
+            self._save()
+
+    def unmonitored_since(self, since: float) -> float:
+        """Return the seconds without monitoring after a Unix time. Those before the oldest record are not counted."""
+        if not self._periods:
+            return 0.0
+        now = time.time()
+        begin = max(since, self._periods[0].begin)
+        monitored = sum(max(0.0, min(each.end, now) - max(each.begin, begin)) for each in self._periods)
+        return max(0.0, now - begin - monitored)
+
+    def _extend(self) -> None:
+        now = time.time()
+        if self._periods and 0 <= now - self._periods[-1].end <= 3 * TICK:
+            self._periods[-1].end = now
+        else:
+            self._periods.append(_Period(now, now))
+            del self._periods[:-MAX_PERIODS]
+
+    def _save(self) -> None:
+        self._memory.put(MONITORED, msgspec.msgpack.encode(self._periods))
