@@ -115,8 +115,8 @@ def _evidence(fault: Fault, now: float) -> tuple[str, ...]:
     return fault.evidence if fault.part is None else (fault.describe(now),)
 
 
-def ending_lines(endings: Mapping[Subject, Ending]) -> Iterator[str]:
-    """Yield a paragraph for each fault that has ended."""
+def ending_lines(endings: Mapping[Subject, Ending], restarts: Mapping[Subject, Fault]) -> Iterator[str]:
+    """Yield a paragraph for each fault that has ended. `restarts`: the unclean restart of each outage that had one."""
     alike: dict[tuple[str, str, tuple[str, str]], set[str]] = {}
     for subject, ending in endings.items():
         if ending is not Ending.OVER:
@@ -126,3 +126,16 @@ def ending_lines(endings: Mapping[Subject, Ending]) -> Iterator[str]:
         yield f"{word} {fold(nodes)}: {id_} {part}".rstrip()
         if explanation:
             yield f"  {explanation}"
+        yield from _restart_lines(
+            {outage.node: fault for outage, fault in restarts.items() if outage.id == id_ and outage.node in nodes}
+        )
+
+
+def _restart_lines(restarts: Mapping[str, Fault]) -> Iterator[str]:
+    if not restarts:
+        return
+    yield f"  {fold(restarts)} restarted without a shutdown."
+    lines = ((node, line) for node, fault in restarts.items() for line in fault.evidence)
+    for group in group_messages(lines)[:MAX_EVIDENCE]:
+        yield f"  {fold(group.nodes)}: {group.text}"
+    yield "  More: `plasmatui explain restarted`"

@@ -3,11 +3,13 @@
 import asyncio
 import re
 import time
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
 import pytest_asyncio
 
+from plasmatui.engine.health import restarts
 from plasmatui.engine.health.system_looks import SystemLooks
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.bmc import SensorReading
@@ -16,6 +18,8 @@ from plasmatui.model.judgement import judge
 from plasmatui.model.node import Finding, StageState
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import Health, Lifecycle, OperationState, Severity, Stage
+from plasmatui.remote.crash_traces import Traces
+from plasmatui.remote.shutdowns import Shutdown
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.message import message
 from plasmatui.report.standing import standing
@@ -260,3 +264,26 @@ def test_a_message_has_a_date_and_lines_that_fit_a_mail(letter):
     assert re.match(rb"plasmatui, cluster lab, \d{4}-\d\d-\d\d ", text)
     assert text.decode().count(letter) == 3000
     assert all(len(line) < 998 and not line.startswith(b"~") for line in text.splitlines())
+
+
+async def outage(site, monkeypatch, shutdown):
+    """Let n001 be down until that is reported. With a `shutdown`, it returns in a new boot."""
+    monkeypatch.setattr(restarts, "ask_shutdown", AsyncMock(return_value=shutdown))
+    monkeypatch.setattr(restarts, "ask_traces", AsyncMock(return_value=Traces()))
+    site.set_alive("n001", alive=False)
+    assert await site.told(400) == [["PROBLEM n001: node-down"]]
+    site.rack["n001"].boots += shutdown is not None
+    site.set_alive("n001", alive=True)
+    return await site.told(400)
+
+
+@pytest.mark.parametrize("shutdown", [None, Shutdown.CLEAN, Shutdown.MISSING])
+async def test_end_of_an_outage_says_whether_the_node_has_crashed(site, monkeypatch, shutdown):
+    site.machines.restarts.power_report = lambda _: asyncio.sleep(55)
+    assert await outage(site, monkeypatch, shutdown) == [["RESOLVED n001: node-down"]]
+    assert ("n001 restarted without a shutdown" in site.messages[-1]) is (shutdown is Shutdown.MISSING)
+
+
+async def test_second_reset_without_a_trace_is_a_lasting_fault(site, monkeypatch):
+    await outage(site, monkeypatch, Shutdown.MISSING)
+    assert await outage(site, monkeypatch, Shutdown.MISSING) == [["PROBLEM n001: keeps-restarting"]]

@@ -14,7 +14,6 @@ from plasmatui.engine.health.restart_causes import NOT_KNOWN
 from plasmatui.model.operation import RebootOrder
 from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
 from plasmatui.model.step import Effect
-from plasmatui.model.words import Stage
 from plasmatui.remote.crash_traces import Dump, Traces
 from plasmatui.remote.shutdowns import Shutdown
 from tests.support.states import BOOTED, DEAD_BMC, STOPPED, States, finding
@@ -92,17 +91,11 @@ async def test_second_crash_within_an_hour_is_a_lasting_fault_and_a_later_one_is
     [
         (lambda site: site.row(RebootOrder(), "done"), True),
         (lambda site: site.row(RebootOrder(), "failed", Effect.LOOKS), False),
-        (lambda site: site.observe(findings=["node-down"]), True),
-        (lambda site: site.observe(findings=[finding("node-down", since=time.time())]), False),
-        (lambda site: site.observe(findings=["unit-failed"]), False),
-        (lambda site: site.observe(findings=["emergency-shell"], stage=STOPPED), True),
-        (
-            lambda site: site.observe(findings=["no-dhcp-answer"], stage=replace(STOPPED, stage=Stage.DHCP_LOADER)),
-            False,
-        ),
+        (lambda site: site.observe(findings=["node-down"]), False),
+        (lambda site: site.observe(findings=["emergency-shell"], stage=STOPPED), False),
     ],
 )
-async def test_operation_or_a_reported_outage_explains_one_restart(site, meanwhile, is_explained):
+async def test_only_an_operation_explains_a_restart(site, meanwhile, is_explained):
     meanwhile(site)
     assert await site.findings_after_login("b") == ([] if is_explained else ["restarted"])
     assert await site.findings_after_login("c") == ["restarted" if is_explained else "keeps-restarting"]
@@ -115,6 +108,7 @@ async def test_panics_of_a_running_system_add_up_although_each_had_its_alert(sit
     for boot_id, expected in (("b", []), ("c", findings)):
         site.observe(**before)
         site.observe(findings=["kernel-panic"], stage=STOPPED)
+        site.row(RebootOrder(), "done")
         assert await site.findings_after_login(boot_id) == expected
 
 
@@ -150,19 +144,16 @@ async def test_restart_gets_its_cause(site, shutdown, traces, logged, evidence):
         ("kernel-panic", PANIC, (), False),
     ],
 )
-@pytest.mark.parametrize("was_reset_by_us", [False, True])
-async def test_after_a_reported_outage_only_an_unreported_fault_is_news(
-    site, outage, traces, logged, is_news, was_reset_by_us
-):
+async def test_outage_that_an_operation_ends_counts_only_with_a_trace_of_a_crash(site, outage, traces, logged, is_news):
     site.observe(findings=[outage], stage=STOPPED)
-    if was_reset_by_us:
-        site.row(RebootOrder(), "done")
+    site.row(RebootOrder(), "done")
     site.traces.return_value, site.logged = traces, logged
     assert await site.findings_after_login("b") == ["restarted"] * is_news
 
 
-async def test_lost_mains_is_noted_after_its_reported_outage(site):
+async def test_lost_mains_is_noted_if_an_operation_has_started_the_node(site):
     site.observe(findings=["node-down"])
+    site.row(RebootOrder(), "done")
     site.logged = [PowerEvent.MAINS_LOST]
     await site.findings_after_login("b")
     assert "its BMC has logged a loss of mains power" in site.store.snapshot().events[-1].text

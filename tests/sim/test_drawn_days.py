@@ -166,10 +166,10 @@ def test_panic_without_a_console_is_named_after_its_outage():
         day.story.fault("node01", "console-silent")
         day.story.fault("node01", "slow-post=300")
         day.story.mishap(lambda node: day.story.fault(node, "kernel-crashes=60"), "node01")
-        day.site.until(lambda: "PROBLEM restarted" in alerts_of(day, "node01"), 1200)
-        assert alerts_of(day, "node01")[0] != "PROBLEM restarted"
-        (text,) = (alert.text for alert in day.site.alerts if alert.id == "restarted")
-        assert "pstore: Kernel panic - not syncing: Fatal exception in interrupt" in text
+        cause = "pstore: Kernel panic - not syncing: Fatal exception in interrupt"
+        day.site.until(lambda: any(cause in alert.text for alert in day.site.alerts), 1200)
+        assert cause not in day.site.alerts[0].text
+        assert any(cause in alert.text for alert in day.site.alerts)
 
 
 @pytest.mark.many

@@ -63,8 +63,8 @@ class BootEnd(msgspec.Struct, frozen=True):
         return bool(self.console_panic) or (self.traces.dump is not None and self.traces.dump.is_panic)
 
     @property
-    def has_unreported_fault(self) -> bool:
-        """Whether it says more than the alert of an outage did. That names a panic on the console, and lost power."""
+    def has_hidden_crash(self) -> bool:
+        """Whether the machine has crashed without showing that on its console."""
         has_fault = self.has_panicked or self.traces.was_reset_by_watchdog or not _FAULTS.keys().isdisjoint(self.logged)
         return has_fault and not self.console_panic
 

@@ -41,7 +41,7 @@ STEADY: Final = 3600.0
 """Seconds for which a node must run after an unplanned restart. Another one within that time is a repeat."""
 
 REPORTED_OUTAGE: Final = 90.0
-"""Seconds after which an outage has had an alert of its own, so that only the cause of its restart is news."""
+"""Seconds after which an outage has had an alert of its own, so that a reset may have been its repair."""
 
 BMC_INTERVAL: Final = 5.0
 BMC_TIMEOUT: Final = 60.0
@@ -57,7 +57,7 @@ class _Record(msgspec.Struct, frozen=True):
         boot_id: at the last login. seen_at: its Unix seconds.
         is_explained: an operation has come since then. had_outage: a reported outage has.
         count: unplanned restarts in a row, each within `STEADY` of the one before. first, last: their Unix seconds.
-        evidence: of the last one. had_own_alert: the first one took so long that it was reported as an outage.
+        evidence: of the last one. had_own_alert: the first one was already reported as a panic.
         is_unclear: nothing has shown whether a crash or a clean reboot has begun the present boot.
         dump_at: the time of the last dump that was read from pstore, on the node's clock.
     """
@@ -181,8 +181,7 @@ class Restarts:
         shutdown = await ask_shutdown(host, record.boot_id)
         if not is_announced:
             record = replace(record, is_unclear=shutdown is Shutdown.UNKNOWN)
-        had_own_alert = is_announced and has_crashed  # after a slow self-test, or a repair that only restarted it
-        if shutdown is Shutdown.CLEAN and not had_own_alert:
+        if shutdown is Shutdown.CLEAN and not (is_announced and has_crashed):
             return record
         seen_at = record.seen_at or time.time() - STEADY  # version 0.10.0 has not stored it
         traces = await ask_traces(host, record.boot_id, time.time() - seen_at, record.dump_at)
@@ -192,9 +191,10 @@ class Restarts:
         # Some watchdogs also carry out a clean reboot, so without the journal only a panic proves a crash.
         if shutdown is Shutdown.UNKNOWN and not end.has_panicked:
             return record
-        is_counted = had_own_alert or not is_announced or end.has_unreported_fault
+        # An operation's reset leaves no shutdown either. Then only a trace shows that the node had crashed before.
+        is_counted = not record.is_explained or has_crashed or end.has_hidden_crash
         if is_counted:
-            record = _with_restart(record, end.evidence(), had_own_alert=had_own_alert)
+            record = _with_restart(record, end.evidence(), had_own_alert=is_announced and bool(panic))
         if (earlier := self._asking_bmc.pop(node, None)) is not None:
             earlier.cancel()
         if self._bmc_of(node) is not BmcStatus.NONE:
@@ -223,7 +223,7 @@ class Restarts:
         end = replace(end, logged=logged_events(report, seen_at, booted_at, time.time()))
         if is_counted:
             self._save(node, replace(self._record(node), evidence=end.evidence()))
-        elif end.has_unreported_fault:
+        elif end.has_hidden_crash:
             self._save(node, _with_restart(self._record(node), end.evidence(), had_own_alert=False))
         elif end.logged_causes:
             self._store.note(f"it has restarted without a shutdown; {'; '.join(end.logged_causes)}", node)
@@ -239,6 +239,11 @@ class Restarts:
                         return report or PowerReport()
                     await asyncio.sleep(BMC_INTERVAL)
         return PowerReport()
+
+    def is_undecided(self, node: str, since: float) -> bool:
+        """Whether a login or the BMC has yet to show if a node has restarted after this Unix time, and why."""
+        record = self._record(node)
+        return node in self._asking_bmc or (bool(record.boot_id) and record.seen_at < since)
 
     async def wait(self, node: str) -> None:
         """Wait until the cause of a restart is known, if its BMC is being asked."""

@@ -16,7 +16,13 @@ from plasmatui.engine.process.same_disk import repeats
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.evidence import NETWORK_ATTEMPT
-from plasmatui.model.health import IN_INSTALLER, LOGIN_LOST, NODE_DOWN, POWER_LOST, RESTARTED
+from plasmatui.model.health import (
+    IN_INSTALLER,
+    LOGIN_LOST,
+    NODE_DOWN,
+    POWER_LOST,
+    RESTARTED,
+)
 from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
@@ -41,6 +47,7 @@ _SILENCES: Final = ("bmc-unreachable", "service-silent", "peer-unreachable")
 _OF_BMC: Final = ("bmc-unreachable", "bmc-auth", "bmc-login", "bmc-unusable", "bmc-old-tls")
 _OF_SERVICES: Final = ("service-silent", "service-unhealthy")
 _OUTAGES: Final = (*_SILENCES, NODE_DOWN, LOGIN_LOST)
+_OF_MACHINE: Final = (NODE_DOWN, POWER_LOST, LOGIN_LOST)
 _EXPLAINS: Final = {
     NODE_DOWN: ("bmc-unreachable", LOGIN_LOST, *_OF_SERVICES),
     POWER_LOST: _OF_SERVICES,
@@ -64,10 +71,14 @@ _DECODER: Final = msgspec.msgpack.Decoder(dict[tuple[str, str, int], _Notified])
 
 @dataclass(frozen=True)
 class News:
-    """The content of one message: faults that are new or worse, and those that have ended."""
+    """The content of one message: faults that are new or worse, and those that have ended.
+
+    `restarts`: the unclean restart that came with an outage, by that outage.
+    """
 
     faults: dict[Subject, Fault]
     endings: dict[Subject, Ending]
+    restarts: dict[Subject, Fault]
 
 
 def _level(fault: Fault) -> int | None:
@@ -95,7 +106,12 @@ class NewsDesk:
         notified = _with_parts(stored, faults)
         self._lower_levels(notified, faults)
         standing = {subject: last for subject, last in notified.items() if not last.ended}
-        news = News(self._ripe_faults(faults, standing), self._ripe_endings(faults, standing))
+        endings = self._ripe_endings(faults, standing)
+        restarts = _restarts_in_outages(faults, standing)
+        for outage in restarts:
+            del faults[Subject(outage.node, RESTARTED)]
+        of_endings = {outage: restart for outage, restart in restarts.items() if outage in endings}
+        news = News(self._ripe_faults(faults, standing), endings, of_endings)
         self._ripe = _still(self._ripe, [*news.faults, *news.endings])
         is_due = self._is_due()
         if is_due:
@@ -217,9 +233,14 @@ class NewsDesk:
             wait = STEADY[last.relapses] if ending in (Ending.RESOLVED, Ending.PART_REMOVED) else 0.0
             if subject.id in _OUTAGES and last.at in open_outages:
                 wait += PATIENCE
+            if ending is Ending.RESOLVED and self._may_have_restarted(subject, last):
+                wait = max(wait, PATIENCE)
             if now - self._gone[subject] >= wait:
                 ripe[subject] = ending
         return ripe
+
+    def _may_have_restarted(self, subject: Subject, last: _Notified) -> bool:
+        return subject.id in _OF_MACHINE and self._machines.restarts.is_undecided(subject.node, last.at)
 
     def _ending(self, subject: Subject) -> Ending | None:
         """Return why a fault is no longer reported. None: nothing has shown yet that it is over."""
@@ -260,6 +281,22 @@ class NewsDesk:
         return bool(ages) and (min(ages) >= QUIET or max(ages) >= LONGEST_WAIT)
 
 
+def _restarts_in_outages(
+    faults: Mapping[Subject, Fault], standing: Mapping[Subject, _Notified]
+) -> dict[Subject, Fault]:
+    """Return the restarts that the end of an outage will report, so that a power cut sends no further message.
+
+    The end of an outage that keeps returning is only sent after hours, which is too late.
+    """
+    outages = {each.node: each for each, last in standing.items() if each.id in _OF_MACHINE and not last.relapses}
+    found = {}
+    for node, outage in outages.items():
+        restart = Subject(node, RESTARTED)
+        if restart in faults and restart not in standing:
+            found[outage] = faults[restart]
+    return found
+
+
 def _still(since: Mapping[Subject, float], subjects: list[Subject]) -> dict[Subject, float]:
     """Return since when each of these subjects has been listed without a break."""
     now = time.monotonic()
@@ -297,6 +334,8 @@ def _after(notified: Mapping[Subject, _Notified], news: News) -> dict[Subject, _
         last = records.get(subject)
         relapses = 0 if last is None or subject.operation else last.relapses + int(last.ended)
         records[subject] = _Notified(now, relapses=min(relapses, len(STEADY) - 1), level=_level(fault))
+    for outage, fault in news.restarts.items():
+        records[Subject(outage.node, RESTARTED)] = _Notified(now, level=_level(fault))
     for subject in news.endings:
         records[subject] = replace(records[subject], at=now, ended=True)
     return records

@@ -67,7 +67,7 @@ class Notifier:
             if news is not None:
                 situation = situation_of(self._store, self._inventory().cluster)
                 problems = problem_lines(news.faults, time.time(), situation)
-                self._queue((*problems, *ending_lines(news.endings)))
+                self._queue((*problems, *ending_lines(news.endings, news.restarts)))
 
     async def deliver(self) -> None:
         """Run the hook until cancelled."""
