@@ -210,6 +210,18 @@ class Host:
         self._refuse_sudo(argv, sudo, status, kept.err)
         return Completed(status, kept.out, kept.err, kept.left_out)
 
+    async def run_in_background(self, argv: Sequence[str], output: Output) -> None:
+        """Run a program that only reads, without sudo and without a time limit. It must end when its input does.
+
+        It neither opens a connection nor keeps one open, and is ended if another program needs its session. Neither
+        the audit nor the trace records it. If it cannot be started, this returns at once.
+
+        Raises:
+            CommandError: it was cut off.
+        """
+        if self._link is not None and self.connected:
+            await self._link.run_in_background(for_login_shell(argv), Running(str(self._target), output))
+
     async def put(self, data: bytes | Path, path: str, *, mode: int, limit: float, sudo: bool | None = None) -> None:
         """Write a file on the host atomically. Nobody else can read it before its mode is set.
 
@@ -407,6 +419,7 @@ class Host:
                 except asyncssh.ChannelOpenError:
                     if running.channel is not None or link.connection.is_closed():
                         raise
+                    link.make_room()
                     await asyncio.sleep(pause)  # the server may still count ended sessions
             await link.connection.create_session(lambda: running, command, encoding=None)
         except (asyncssh.Error, OSError) as error:
@@ -422,7 +435,7 @@ class Host:
         argv = [*prefix, "sh", "-c", _END, "sh", mark, str(_END_TRIES)]
         try:
             async with asyncio.timeout(_END_LIMIT):
-                await link.connection.create_session(lambda: killer, for_login_shell(argv), encoding=None)
+                await self._start(link, killer, for_login_shell(argv))
                 if await killer.ended() == 0:
                     return "it was ended there"
         except (CommandError, asyncssh.Error, OSError):  # TimeoutError is an OSError

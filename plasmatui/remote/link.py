@@ -7,8 +7,10 @@ import contextlib
 from collections.abc import AsyncIterator
 from typing import Final
 
+import asyncssh
+
 from plasmatui.model.command import CommandError
-from plasmatui.remote.channel import CLOSE_LIMIT
+from plasmatui.remote.channel import CLOSE_LIMIT, Running
 from plasmatui.remote.opener import Opened
 
 CHANNEL_LIMIT: Final = 60.0
@@ -25,6 +27,7 @@ class Link:
         self._channels = asyncio.Semaphore(channels)
         self._users = 0
         self._retired = False
+        self._background: set[Running] = set()
 
     @contextlib.asynccontextmanager
     async def channel(self, what: str, limit: float) -> AsyncIterator[None]:
@@ -52,6 +55,22 @@ class Link:
         finally:
             self._users -= 1
             self._close_if_idle()
+
+    async def run_in_background(self, command: str, running: Running) -> None:
+        """See `Host.run_in_background`."""
+        self._background.add(running)
+        try:
+            with contextlib.suppress(asyncssh.Error, OSError):
+                await self.connection.create_session(lambda: running, command, encoding=None)
+                await running.ended()
+        finally:
+            self._background.discard(running)
+            await running.close()
+
+    def make_room(self) -> None:
+        """End the background programs, because the server has refused a session."""
+        for running in self._background:
+            running.fail(CommandError("ssh-lost", "another program needs its session"))
 
     def retire(self) -> None:
         """Close the connection when its last program has ended."""

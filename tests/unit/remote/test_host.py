@@ -322,3 +322,35 @@ async def test_login_shell_that_prints_text_is_named(as_ops):
     put_sudo(as_ops, 'echo Welcome!; exec /usr/bin/env "$@"', "env")
     with pytest.raises(CommandError, match="the login shell of ops prints 'Welcome!'"):
         await read_facts(host_with(as_ops, False), quiet=True)
+
+
+async def in_background(host: Host) -> tuple[asyncio.Task[None], int]:
+    pid: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+    argv = ["sh", "-c", "echo $$; exec cat"]
+    for _ in range(100):  # the server may still count a session that has ended
+        task = asyncio.create_task(host.run_in_background(argv, lambda data, _: pid.set_result(int(data))))
+        await asyncio.wait({task, pid}, return_when=asyncio.FIRST_COMPLETED)
+        if pid.done():
+            break
+    return task, pid.result()
+
+
+async def test_background_program_neither_keeps_a_connection_nor_opens_one(rig: Rig) -> None:
+    host = rig.hosts.system("node01")
+    await host.boot_id()
+    task, pid = await in_background(host)
+    host.disconnect()
+    with pytest.raises(CommandError):
+        await task
+    await gone(pid)
+    await host.run_in_background(["cat"], lambda *_: None)
+    assert not host.connected
+
+
+async def test_background_programs_give_up_their_sessions(rig: Rig) -> None:
+    host = rig.hosts.system("node01")
+    await host.boot_id()
+    tasks = [(await in_background(host))[0] for _ in range(10)]  # OpenSSH's MaxSessions
+    assert (await host.run(["echo", "room"], limit=30)).out == b"room\n"
+    await host.drop()
+    await asyncio.gather(*tasks, return_exceptions=True)
