@@ -68,11 +68,13 @@ class Mount:
 @dataclass(frozen=True)
 class Mounts:
     """One mount of each file system that is watched. `of_system`: the devices of /, /nix/store and /var/lib.
-    `skipped`: the number of those beyond `MAX_FILE_SYSTEMS`."""
+    `skipped`: the number of those beyond `MAX_FILE_SYSTEMS`.
+    `permanent`: all mounts of the node's own file systems, also read-only ones, except for automounts."""
 
     watched: tuple[Mount, ...]
     of_system: frozenset[str]
     skipped: int = 0
+    permanent: frozenset[Mount] = frozenset()
 
     def by_pool(self) -> dict[str, list[Mount]]:
         pools: dict[str, list[Mount]] = {}
@@ -84,8 +86,11 @@ class Mounts:
 def parse_mounts(output: str) -> Mounts:
     """Read the output of `MOUNTS_ARGV`."""
     visible = {}
+    automounts = set()
     for device, root, escaped, own, kind, source, options in MOUNT.findall(output):
         path = unescape(escaped)
+        if kind == "autofs":
+            automounts.add(f"{path}/")
         if "\ufffd" not in path:  # a name that is no UTF-8 cannot be given to df
             visible[path] = Mount(device, root, path, own.startswith("rw"), kind, source, frozenset(options.split(",")))
     of_system = frozenset(_holders(visible.values()))
@@ -99,7 +104,10 @@ def parse_mounts(output: str) -> Mounts:
     for mount in watched:
         first_of_pool.setdefault(mount.pool, mount)
     watched.sort(key=lambda mount: (mount.device not in of_system, first_of_pool[mount.pool] is not mount))
-    return Mounts(tuple(watched[:MAX_FILE_SYSTEMS]), of_system, skipped=max(0, len(watched) - MAX_FILE_SYSTEMS))
+    on_demand = tuple(automounts)
+    own_mounts = (mount for mounts in by_device.values() for mount in mounts)
+    permanent = frozenset(mount for mount in own_mounts if not f"{mount.path}/".startswith(on_demand))
+    return Mounts(tuple(watched[:MAX_FILE_SYSTEMS]), of_system, max(0, len(watched) - MAX_FILE_SYSTEMS), permanent)
 
 
 def _holders(mounts: Iterable[Mount]) -> Iterator[str]:
@@ -180,6 +188,10 @@ def judge_file_systems(
     return reading, tuple(usages)
 
 
+def is_full(free: int, total: int) -> bool:
+    return free < FULL_DISK * total
+
+
 def _count(text: str) -> int:
     """FAT and btrfs have no fixed number of inodes."""
     return 0 if text == "-" else int(text)
@@ -217,9 +229,9 @@ class _Space:
 
     def shortages(self) -> list[str]:
         lines = []
-        if self.usage.free < FULL_DISK * self.usage.size:
+        if is_full(self.usage.free, self.usage.size):
             lines.append(free_words(self.usage))
-        if self.free_inodes < FULL_DISK * self.inodes:
+        if is_full(self.free_inodes, self.inodes):
             lines.append(f"{self.free_inodes} of {self.inodes} inodes free on {self.usage.mount}")
         return lines
 

@@ -3,7 +3,7 @@
 import asyncio
 import re
 import time
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
@@ -287,3 +287,38 @@ async def test_end_of_an_outage_says_whether_the_node_has_crashed(site, monkeypa
 async def test_second_reset_without_a_trace_is_a_lasting_fault(site, monkeypatch):
     await outage(site, monkeypatch, Shutdown.MISSING)
     assert await outage(site, monkeypatch, Shutdown.MISSING) == [["PROBLEM n001: keeps-restarting"]]
+
+
+@pytest_asyncio.fixture
+async def crashes(monkeypatch):
+    handler = Mock()
+    monkeypatch.setattr(asyncio.get_running_loop(), "call_exception_handler", handler)
+    return handler
+
+
+@pytest.mark.parametrize(
+    ("place", "check"),
+    [
+        ("examiner.read_storage", "system check"),
+        ("silences.Silences.becomes_suspect", "system check"),
+        ("hardware.Sensors", "sensor check"),
+    ],
+)
+async def test_check_that_keeps_crashing_alerts_once_until_it_works_again(site, monkeypatch, crashes, place, check):
+    with monkeypatch.context() as patch:
+        patch.setattr(f"plasmatui.engine.health.{place}", Mock(side_effect=KeyError("hunter2")))
+        await asyncio.sleep(2 * ROUND)
+        assert judge(site.store.states["n001"]).verdict == "unwatched"
+        assert f"{check}: it crashes with KeyError" in site.messages[0]
+        assert "hunter2" not in site.messages[0]
+        await site.restart()
+        assert await site.told(ROUND) == []
+    assert await site.told(ROUND) == [[f"RESOLVED n[001-002]: source-unreadable {check}"]]
+
+
+@pytest.mark.parametrize("parser", ["parse_ports", "parse_usage", "_parse_joins"])
+async def test_crash_of_a_minor_reading_hides_no_fault(site, machine, monkeypatch, crashes, parser):
+    monkeypatch.setattr(f"plasmatui.engine.health.system_looks.{parser}", Mock(side_effect=KeyError))
+    machine.failed_disks.add("sdc1")
+    assert await site.told(2 * ROUND) == [["PROBLEM n001: mirror-degraded"]]
+    assert crashes.called

@@ -57,6 +57,9 @@ class FakeHost:
     def disconnect(self) -> None:
         self.connected = False
 
+    async def run_in_background(self, *_: Any) -> None:
+        """The change probe cannot run here."""
+
     async def run(self, argv: Sequence[str], **_: Any) -> Completed:
         self.connected = True
         if self.broken:

@@ -163,7 +163,11 @@ async def test_a_round_is_spread_and_a_hanging_node_delays_no_other(watch):
         minutes[(time.monotonic() - begin) // 60] += 1
         await asyncio.sleep(9999 if node == "n001" else 1)
 
-    watch.tasks.append(asyncio.create_task(Rounds(watch.store, 600, lambda _: True, check).run(lambda: True)))
+    watch.tasks.append(
+        asyncio.create_task(
+            Rounds(watch.store, 600, lambda _: True, check, watch.machines.guard("check")).run(lambda: True)
+        )
+    )
     await asyncio.sleep(900)
     assert all(8 <= minutes[each] <= 11 for each in range(3, 14)), minutes
 

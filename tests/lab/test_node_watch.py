@@ -115,3 +115,27 @@ def test_update_that_migrates_data_keeps_its_warning(container):
     assert container.update("--soak", "5", settle=5) == 1
     assert re.search("extra.service has failed.*may have migrated", last_error(container))
     assert next_plan_warns(container)
+
+
+def test_probe_shows_faults_and_ends_with_its_connection(container):
+    lab = container.lab
+    lab.inventory.write_text(f"{lab.inventory.read_text()}\nhooks: {{notify: [cat]}}\n")
+    assert container.plasmatui("engine", "start") == container.plasmatui("engine", "reload") == 0
+
+    def findings():
+        return {each["finding"] for each in container.json("nodes", "node01")["nodes"]["node01"]["faults"]}
+
+    def probe_runs():
+        return container.succeeds("pgrep -f 'plasmatui-[p]robe'")
+
+    container.ssh("mkdir -p /srv/data; mount -t tmpfs -o size=64k /dev/sdx /srv/data")
+    container.json("nodes")
+    lab.wait_for(lambda: container.succeeds("pgrep -x timeout"), "its first pause")
+    container.ssh("! cat /dev/zero >/srv/data/file")
+    lab.wait_for(lambda: "disk-full" in findings(), "the full disk")
+    container.ssh("rm /srv/data/file")
+    lab.wait_for(lambda: "disk-full" not in findings(), "its repair")
+    container.ssh("systemd-run --unit=db-backup false")
+    lab.wait_for(lambda: "unit-warning" in findings(), "the failed unit")
+    assert container.plasmatui("engine", "stop") == 0
+    lab.wait_for(lambda: not probe_runs(), "the end of the probe")

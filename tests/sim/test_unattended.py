@@ -6,6 +6,7 @@ import re
 import pytest
 
 from plasmatui.base import process
+from plasmatui.model import wire
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import UpdateOrder
 from plasmatui.model.words import Lifecycle, PowerAction
@@ -179,3 +180,50 @@ def test_a_voter_without_a_console_ends_its_boot_when_it_is_healthy():
         order(site, "power on node03")
         wait(site, 60)
         assert store(site).states["node03"].stage.outcome == "healthy"
+
+
+def test_brief_faults_show_within_seconds_and_only_a_lasting_one_alerts(site, messages):
+    wait(site, 130)
+    for fault in ("unit-failed", "mirror-degraded", "data-disk-gone", "boot-full"):
+        site.rack.fault("node01", fault)
+        wait(site, 15)
+        assert store(site).states["node01"].findings, fault
+        wait(site, 60)
+        site.rack.clear("node01")
+        wait(site, 15)
+        assert not store(site).states["node01"].findings, fault
+    assert messages == []
+    for _ in range(2):  # nor does a brief repair
+        site.rack.fault("node01", "boot-full")
+        wait(site, 180)
+        site.rack.clear("node01")
+        wait(site, 45)
+    assert headlines(messages) == [["PROBLEM node01: disk-full"]]
+
+
+def test_change_is_read_without_a_new_login(site, messages):
+    wait(site, 70)
+    site.rack.fault("node01", "ssh-denied")
+    site.rack.fault("node01", "unit-failed")
+    wait(site, 15)
+    assert [each.id for each in store(site).states["node01"].findings] == ["unit-warning"]
+
+
+def test_history_has_ended_faults_and_the_time_without_monitoring(site, monkeypatch):
+    start(site)
+    wait(site, 100)
+    site.stop_engine()
+    wait(site, 200)
+    receive(site, monkeypatch)
+    site.engine()
+    wait(site, 70)
+    for _ in range(2):
+        site.rack.fault("node01", "mirror-degraded")
+        wait(site, 20)
+        site.rack.clear("node01")
+        wait(site, 20)
+    history = Operator(site).ask(wire.AskFaultHistory(0.0))
+    (fault,) = history.faults
+    assert (fault.node, fault.id, fault.count) == ("node01", "mirror-degraded", 2)
+    assert fault.end - fault.begin == pytest.approx(60, abs=10)
+    assert history.unmonitored == pytest.approx(300, abs=20)

@@ -90,6 +90,9 @@ class Machine:
             return Completed(0) if argv[-1] in self.serial_ports else Completed(1, b"", b"stty: Input/output error\n")
         return Completed(0, self._output(tuple(argv)).encode())
 
+    async def run_in_background(self, argv, output):
+        """The change probe cannot run here, so these machines show what the periodic reading does alone."""
+
     def _output(self, argv):
         for word in self.outputs.keys() & argv:
             return self.outputs[word]

@@ -69,6 +69,7 @@ class DiskWatch:
         self._inventory = inventory
         self._machines = machines
         self._nodes: dict[str, _Node] = {}
+        self._guard = machines.guard("SMART check")
         self._turns = asyncio.Semaphore(AT_ONCE)
 
     def disks(self, node: str) -> tuple[DiskHealth, ...]:
@@ -112,6 +113,7 @@ class DiskWatch:
         unusable = smart.why_unusable(probe)
         if unusable is not None:
             self._nodes[host.node] = _Node(unusable=unusable)
+            self._guard.passed((host.node,))
             known = self._machines.parts(host.node)
             if any(fault.part.source == SMART for fault in known.faults):
                 self._machines.take(host.node, known, (Reading(SMART),), UNREADABLE_FOR)
@@ -120,7 +122,7 @@ class DiskWatch:
             node = self._nodes[host.node] = _Node(situation, disks=node.disks)
         if time.monotonic() >= node.due:
             node.task = asyncio.create_task(self._read(host, node), name=f"SMART of {host.node}")
-            node.task.add_done_callback(lambda task: _ended(task, release))
+            node.task.add_done_callback(lambda _: release())
 
     def _of(self, node: str) -> _Node:
         return self._nodes.setdefault(node, _Node())
@@ -132,6 +134,10 @@ class DiskWatch:
                 await self._judge(host, node, reports, problems)
         except CommandError:  # the next login reports a lost connection, and tries again
             return
+        except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
+            self._guard.crashed((host.node,), error)
+            return
+        self._guard.passed((host.node,))
         node.due = time.monotonic() + (RETRY if problems else INTERVAL)
 
     async def _ask(self, host: Host, node: _Node) -> tuple[list[Report], list[str]]:
@@ -181,9 +187,3 @@ class DiskWatch:
         if (system := self._store.systems.get(name)) is not None and not system.problem:
             self._store.node_system(replace(system, disks=node.disks))
         self._machines.judge(name)
-
-
-def _ended(task: asyncio.Task[None], release: Callable[[], None]) -> None:
-    release()
-    if not task.cancelled() and (error := task.exception()) is not None:
-        task.get_loop().call_exception_handler({"message": task.get_name(), "exception": error})

@@ -54,7 +54,8 @@ class HardwareWatch:
         self.on_temperatures: Callable[[str, bool], None] = lambda _, __: None  # a node, and whether it is too hot
         self._problems: dict[str, str] = {}
         first = FIRST + FIRST_PER_NODE * len(store.nodes)
-        self.rounds = Rounds(store, INTERVAL, self._is_steady, self._read_in_turn, first=first)
+        self._guard = machines.guard("sensor check")
+        self.rounds = Rounds(store, INTERVAL, self._is_steady, self._read_in_turn, self._guard, first=first)
 
     def retarget(self) -> None:
         """Forget the sensors of nodes that no longer have a BMC."""
@@ -62,6 +63,7 @@ class HardwareWatch:
             if node not in self._inventory().bmcs:
                 self._problems.pop(node, None)
                 self._take(node, Reading(SENSORS), {})
+                self._guard.passed((node,))
             self._machines.judge(node)
 
     def why_unwatched(self, node: str) -> str:
@@ -89,12 +91,13 @@ class HardwareWatch:
     async def _is_on(self, node: str) -> bool:
         return (await self._query(node, "power")).power is Power.ON
 
-    async def _read_in_turn(self, node: str) -> None:
+    async def _read_in_turn(self, node: str) -> bool:
         try:
             await self._read(node, "background-sensors")
         except asyncio.CancelledError:  # any other call to the BMC goes first
             self.rounds.within(node, SECOND_SAMPLE)
             raise
+        return not self._problems.get(node)
 
     async def _read(self, node: str, what: str) -> None:
         sensors, reading = await self._sample(node, what)

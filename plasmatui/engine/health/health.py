@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import importlib
 import time
-from collections.abc import Awaitable, Callable, Collection, Coroutine
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
@@ -18,6 +18,7 @@ from plasmatui.cluster.asking_again import StoodStill, ask_until_sure
 from plasmatui.engine.health.guard import SEEN
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.raised import Raised
+from plasmatui.engine.health.workloads import CHECK as WORKLOAD_CHECK
 from plasmatui.engine.health.workloads import WorkloadWatch
 from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.server.session import Session
@@ -124,6 +125,9 @@ class HealthWatch:
         self._answered: dict[str, float] = {}
         self._raised = Raised(store, SOURCE)
         self.machines = Machines(store, inventory, memory)
+        self._cluster_guard = self.machines.guard("cluster check")
+        self._service_guard = self.machines.guard("service check")
+        workloads.guard = self.machines.guard(WORKLOAD_CHECK)
         self._trends: Trends | None = None
         self._groups: dict[str, GroupState] = {}
         self._read: dict[str, RaftGroup] = {}  # the last reading of each group
@@ -153,20 +157,13 @@ class HealthWatch:
                 begin = time.monotonic()
             self._wake.clear()
             try:
-                await self._guarded(self._look(forced=bool(waiting), only=requested if is_partial else None))
+                with self._cluster_guard.checking(() if is_partial else self._store.nodes):
+                    await self._look(forced=bool(waiting), only=requested if is_partial else None)
             finally:
                 for each in waiting:
                     if not each.done():
                         each.set_result(None)
             await self._rest(begin)
-
-    @staticmethod
-    async def _guarded(look: Coroutine[Any, Any, None]) -> None:
-        try:
-            await look
-        except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
-            context = {"message": "a look at the services", "exception": error}
-            asyncio.get_running_loop().call_exception_handler(context)
 
     def retarget(self) -> None:
         """Check the nodes and services of a new inventory."""
@@ -246,7 +243,8 @@ class HealthWatch:
                 asked = sum(len(self._store.services[node].services) for node in concerned)
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(left - pause):  # a silent node must not delay the check of all
-                        await self._guarded(self._look_closer(concerned))
+                        with self._cluster_guard.checking(()):  # only the check of all decides
+                            await self._look_closer(concerned)
                 pause = max(FAST, asked * COST)
 
     def _concerned(self) -> list[str]:
@@ -291,6 +289,7 @@ class HealthWatch:
         runs = {node: None for node in self._store.nodes if clients.services_of(node)}
         for node in [node for node, each in self._store.services.items() if each.services and node not in runs]:
             self._tell_node(node, ())
+            self._service_guard.passed((node,))
         due = [node for node in runs if self._due(node, forced)]
         if only is not None:
             asked = self._look_at_all(self._checks, [node for node in due if node in only], trend=False)
@@ -312,12 +311,13 @@ class HealthWatch:
         silent = [node for node in nodes if node in self._silent]
         others = iter([node for node in nodes if node not in self._silent])
 
-        async def work() -> None:
-            for node in others:
-                await self._look_at(checks, node, trend=trend)
+        async def work(queue: Iterable[str]) -> None:
+            for node in queue:
+                with self._service_guard.checking((node,)):
+                    await self._look_at(checks, node, trend=trend)
 
-        alone = (self._look_at(checks, node, trend=trend) for node in silent)
-        await asyncio.gather(*alone, *(work() for _ in range(min(AT_ONCE, len(nodes)))))
+        alone = (work((node,)) for node in silent)
+        await asyncio.gather(*alone, *(work(others) for _ in range(min(AT_ONCE, len(nodes)))))
 
     async def _look_at(self, checks: HealthChecks, node: str, *, trend: bool = True) -> None:
         found = await checks.node(node)

@@ -14,10 +14,12 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui.engine.health.attempts import Attempts
+from plasmatui.engine.health.check_guard import CheckGuard
 from plasmatui.engine.health.expected import LOGGED_IN as LOGGED_IN  # released under this module
 from plasmatui.engine.health.expected import Expectations, disrupts_machine
 from plasmatui.engine.health.life_signs import LifeSignWatch
 from plasmatui.engine.health.part_faults import NodeParts, findings_of, from_earlier_version, with_reading
+from plasmatui.engine.health.probes import Probes
 from plasmatui.engine.health.restarts import Restarts
 from plasmatui.engine.health.switch_ports import SwitchPorts
 from plasmatui.engine.state.store import Store
@@ -51,6 +53,9 @@ FOUND: Final = "findings:"
 
 FAILED_READINGS: Final = 3
 """Readings in a row after which a source may count as unreadable."""
+
+CRASHING_FOR: Final = 110.0
+"""Seconds for which a check may crash before that is a fault."""
 
 OUTDATED: Final = 3600.0
 """Seconds after which the reading of a system no longer shows that it is well."""
@@ -87,6 +92,7 @@ class Machines:
         self.restarts = Restarts(store, memory)
         self.restarts.on_cause = self.judge
         self.switch_ports = SwitchPorts(store, memory)
+        self.probes = Probes(inventory)
         self._attempts = Attempts(store, memory)
         self.signs = LifeSignWatch(store, memory, self.services_answer)
         self.signs.can_unlock = self._can_unlock
@@ -141,6 +147,19 @@ class Machines:
             known = with_reading(known, self._with_source(node, reading, patience), now)
         self._keep(node, known)
         self._show_parts(node)
+
+    def guard(self, check: str) -> CheckGuard:
+        """Return the boundary for the periodic check of this name."""
+        return CheckGuard(check, self._take_check)
+
+    def _take_check(self, node: str, reading: Reading) -> None:
+        state = self._store.states.get(node)
+        if state is None:
+            return
+        is_reported = any(reading.source in finding.parts for finding in state.findings)
+        if reading.problem or is_reported or (node, reading.source) in self._failures:
+            self.take(node, self.parts(node), (reading,), CRASHING_FOR)
+            self.judge(node)
 
     def _with_source(self, node: str, reading: Reading, patience: float) -> Reading:
         """A source is a part too, which fails by staying unreadable."""

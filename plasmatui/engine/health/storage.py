@@ -61,6 +61,7 @@ class Storage:
         disks: the usage of the system's own file systems. skipped: how many file systems were not asked for theirs.
         disk_names: see `DiskNames.lasting`.
         optional_units: those that may fail because a file system that is not expected is absent.
+        probe_paths: the mount points whose free space can be polled.
     """
 
     readings: tuple[Reading, ...]
@@ -72,6 +73,7 @@ class Storage:
     skipped: int
     disk_names: frozenset[str]
     optional_units: frozenset[str]
+    probe_paths: tuple[str, ...]
 
 
 async def read_storage(host: Host, first: Sequence[Completed | None], given: Circumstances) -> Storage:
@@ -89,6 +91,9 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
 
     damaged = filesystems.parse_ext4_errors(output_of(ext4))
     of_file_systems, disks = filesystems.judge_file_systems(mounts, spaces, damaged, given.ignored)
+    # Polling would keep an automount from expiring, and leave a process behind on a file system that hangs.
+    answering = (mount for mount in mounts.watched if mount.name not in of_file_systems.unknown)
+    probe_paths = tuple(mount.path for mount in answering if mount in mounts.permanent)
     readings = [_md(md, names), _zfs(zfs, names, is_mounted=any(each.kind == "zfs" for each in mounts.watched))]
     old_errors = known.old_errors
     if mounts.of_system:
@@ -114,6 +119,7 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
             mounts.skipped,
             names.lasting,
             optional_units,
+            probe_paths,
         )
 
     devices = filesystems.parse_devices(output_of(ext4))
@@ -125,7 +131,16 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
     expected = comparison.expected
     optional_units = units_of_optional_storage(expected, present)
     return Storage(
-        completed, disks, old_errors, expected, comparison.kept, boot_id, mounts.skipped, names.lasting, optional_units
+        completed,
+        disks,
+        old_errors,
+        expected,
+        comparison.kept,
+        boot_id,
+        mounts.skipped,
+        names.lasting,
+        optional_units,
+        probe_paths,
     )
 
 

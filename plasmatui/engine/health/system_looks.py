@@ -1,8 +1,9 @@
 """Read the state of node systems over SSH: running and next system, first-boot units, failed units, usage, and
 connections to the voters.
 
-Each check costs a login and a few commands. It therefore runs minutes apart or after a boot, and only on nodes that
-are known to be installed. A check that a user requests always runs, and reads the sensors too.
+Each check costs a login and a few commands. It therefore runs minutes apart, after a boot, or when the change probe
+asks for it, and only on nodes that are known to be installed. A check that a user requests always runs, and reads the
+sensors too.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ import msgspec
 from plasmatui.checks.filesystems import FULL_DISK, MAX_FILE_SYSTEMS
 from plasmatui.checks.reach import Port, needed_ports, parse_probe, probe_argv, unreached, voters_of
 from plasmatui.checks.usage import USAGE_ARGV, parse_usage, shortages
+from plasmatui.engine.health.check_guard import optional_reading
 from plasmatui.engine.health.disk_faults import SMART
 from plasmatui.engine.health.disks import DiskWatch
 from plasmatui.engine.health.examiner import QUESTIONS, Examination, Examiner
@@ -120,7 +122,9 @@ class SystemLooks:
         self._hosts = hosts
         self._machines = machines
         self._hardware = hardware
-        self._rounds = Rounds(store, PACE, self._follow, self._look_in_turn)
+        self._rounds = Rounds(store, PACE, self._follow, self._look_in_turn, machines.guard("system check"))
+        self._probes = machines.probes
+        self._changed: set[str] = set()  # their next reading is for the probe
         machines.signs.read_soon = lambda node: self._rounds.within(node, 0.0)
         self._started = time.time()
         self._hurried = float("-inf")
@@ -143,6 +147,7 @@ class SystemLooks:
         try:
             await self._rounds.run(heard)
         finally:
+            self._probes.close()
             self.disks.close()
             self._machines.restarts.close()
 
@@ -161,8 +166,12 @@ class SystemLooks:
         self._machines.restarts.observe(state)
         if not self._is_wanted(node):
             self._silences.forget(node)
+            self._probes.forget(node)
             self._release(node)
             return False
+        if self._probes.take_change(node):
+            self._changed.add(node)
+            self._rounds.hurry(node)
         has_booted = self._has_booted(node, self._started) and self._expects_login(node)
         if self._silences.becomes_suspect(state) or has_booted:
             self._rounds.within(node, 0.0)
@@ -324,14 +333,16 @@ class SystemLooks:
             look = await self._read(node, stay=node in self._connected)
         await self._publish(look, declared=declared)
 
-    async def _look_in_turn(self, node: str, *, stay: bool = True) -> None:
+    async def _look_in_turn(self, node: str, *, stay: bool = True) -> bool:
+        """Return whether the node was read."""
         look = await self._read(node, stay=stay and len(self._store.nodes) <= CONNECTED_NODES)
         if not self._runs(node):  # it was switched off meanwhile, or an operation has begun
-            return
+            return False
         if look.system.problem and not self._expects_login(node):
             self._first_logins[node] = look.system.problem
         else:
             await self._publish(look, declared=False)
+        return look.examination is not None
 
     async def _read(self, node: str, *, stay: bool) -> _Look:
         """`stay`: leave the connection open."""
@@ -406,7 +417,8 @@ class SystemLooks:
         has_failed_unit = self._store.states[node].finding(UNIT_FAILED) is not None
         has_failed_service = bool(failed_services(self._store.states[node]))  # its unit decides the next step
         is_urgent = (has_fault or has_failed_unit or has_failed_service) and not stays_unreadable
-        if is_urgent or other_silence(self._store.states[node]):
+        may_be_switching = bool(system.drift) and self._probes.has_changed_recently(node)
+        if is_urgent or may_be_switching or other_silence(self._store.states[node]):
             self._rounds.within(node, AGAIN)
 
     def _login_failed(self, system: NodeSystem, *, refused: bool) -> None:
@@ -424,9 +436,13 @@ class SystemLooks:
             self._rounds.within(state.name, SILENT_AGAIN)
 
     async def _ask(self, node: str, *, stay: bool) -> _Look:
+        self._probes.stop(node)
+        # A change may be the start of a shutdown or a switch, during which a new login can be refused.
+        is_reused = node in self._changed and self._connected.pop(node, None) is not None
+        self._changed.discard(node)
         self._release(node)  # only a new login shows that logins work
         host = self._hosts().system(node)
-        of_others = host.connected and not self.disks.is_reading(node)
+        of_others = host.connected and not is_reused and not self.disks.is_reading(node)
 
         def release() -> None:
             if not of_others and node not in self._connected and not self._asking[node]:
@@ -437,6 +453,8 @@ class SystemLooks:
             look = await self._ask_host(node, host, release)
             if stay:
                 self._connected[node] = host
+                assert look.examination is not None
+                self._probes.start(host, look.examination.storage.probe_paths)
             return look
         finally:
             self._asking[node] -= 1
@@ -459,7 +477,8 @@ class SystemLooks:
         groups = self._groups_of(node)
         programs = (USAGE_ARGV, probe_argv(ports), _joins_argv(groups), PROBE_ARGV, LLDP_ARGV, *QUESTIONS)
         usage, reached, joins, smartctl, neighbours, *answers = await ask_apart(host, programs)
-        self._machines.switch_ports.take(node, parse_ports(output_of(neighbours)))
+        with optional_reading(f"the LLDP neighbours of {node}"):
+            self._machines.switch_ports.take(node, parse_ports(output_of(neighbours)))
         examination = await self._examiner.examine(node, host, answers, state.boot_id)
         storage = examination.storage
         if state.kind is not SystemKind.INSTALLER and node in self._store.nodes:
@@ -478,15 +497,17 @@ class SystemLooks:
             next=version_of(state.next, node),
             drift=drift_of(state),
             reboot_needed=state.reboot_needed,
-            joins=_parse_joins(groups, output_of(joins)),
             failed=shown,
             excused=tuple(unit for unit in shown if unit in excused),
             mirrors=tuple(fault.text for fault in faults if fault.finding == MIRROR_DEGRADED),
             file_systems=tuple(fault.text for fault in faults if fault.finding != MIRROR_DEGRADED),
             unreadable=tuple(clean_line(line, 400) for line in unreadable),
-            usage=parse_usage(output_of(usage), storage.disks),
             unreached=self._unreached(node, reached, ports),
         )
+        with optional_reading(f"the join units of {node}"):
+            system = msgspec.structs.replace(system, joins=_parse_joins(groups, output_of(joins)))
+        with optional_reading(f"the usage of {node}"):
+            system = msgspec.structs.replace(system, usage=parse_usage(output_of(usage), storage.disks))
         return _Look(system, examination, login=login)
 
     def _unreached(self, node: str, probe: Completed | None, ports: list[Port]) -> tuple[str, ...]:

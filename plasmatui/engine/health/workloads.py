@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from plasmatui.engine.health.check_guard import CheckGuard
 from plasmatui.engine.state.store import Store
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import WorkloadFacts
@@ -22,6 +23,7 @@ UNWATCHED: Final = 60.0
 TICK: Final = 3.0
 
 SOURCE: Final = "workloads"
+CHECK: Final = "workload check"
 
 
 class WorkloadWatch:
@@ -32,10 +34,12 @@ class WorkloadWatch:
 
     Attributes:
         on_health: called when the health of a node's workload may have changed.
+        guard: reports a poll that crashes.
     """
 
     def __init__(self, store: Store, workloads: Workloads, attached: Callable[[], bool]) -> None:
         self.on_health: Callable[[], None] = lambda: None
+        self.guard = CheckGuard(CHECK, lambda _, __: None)
         self._store = store
         self._workloads = workloads
         self._attached = attached
@@ -49,11 +53,8 @@ class WorkloadWatch:
         """Poll until cancelled. An unexpected error ends one poll, not the loop."""
         while True:
             if time.monotonic() - self._polled >= (WATCHED if self._attached() else UNWATCHED):
-                try:
+                with self.guard.checking(self._store.nodes):
                     await self.poll()
-                except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
-                    context = {"message": "a poll of the workloads", "exception": error}
-                    asyncio.get_running_loop().call_exception_handler(context)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(TICK if self._workloads.clusters() else None):
                     await self._wake.wait()

@@ -17,11 +17,17 @@ from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.evidence import NETWORK_ATTEMPT
 from plasmatui.model.health import (
+    DISK_FULL,
+    FILE_SYSTEM_FAILED,
     IN_INSTALLER,
     LOGIN_LOST,
+    MIRROR_DEGRADED,
     NODE_DOWN,
     POWER_LOST,
     RESTARTED,
+    STORAGE_MISSING,
+    UNIT_FAILED,
+    UNIT_WARNING,
 )
 from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.node import NodeState
@@ -42,7 +48,12 @@ new engine gets to find the known faults again."""
 STEADY: Final = (0.0, 3600.0, 6 * 3600.0)
 REMEMBERED: Final = 86400.0
 """Seconds for which a fault must be gone to count as ended, by how often it has come back within `REMEMBERED`."""
+BRIEF_FAULT: Final = 120.0
+BRIEF_REPAIR: Final = 45.0
+"""The change probe also shows the passing states of somebody's work, such as a remount. After a change, a fault of
+storage, and the end of one, must last this many seconds. Failed units have a grace period of their own."""
 
+_OF_STORAGE: Final = (STORAGE_MISSING, DISK_FULL, FILE_SYSTEM_FAILED, MIRROR_DEGRADED)
 _SILENCES: Final = ("bmc-unreachable", "service-silent", "peer-unreachable")
 _OF_BMC: Final = ("bmc-unreachable", "bmc-auth", "bmc-login", "bmc-unusable", "bmc-old-tls")
 _OF_SERVICES: Final = ("service-silent", "service-unhealthy")
@@ -179,6 +190,8 @@ class NewsDesk:
         state = self._store.states.get(subject.node)
         if state is None or subject.operation:
             return 0.0
+        if subject.id in _OF_STORAGE and self._machines.probes.has_changed_recently(subject.node):
+            return BRIEF_FAULT
         if subject.id in _OF_SERVICES:
             # Kubernetes misses a node before we know that its machine is down.
             is_cut_off = state.bmc.finding in _SILENCES
@@ -235,6 +248,8 @@ class NewsDesk:
                 wait += PATIENCE
             if ending is Ending.RESOLVED and self._may_have_restarted(subject, last):
                 wait = max(wait, PATIENCE)
+            if subject.id in (*_OF_STORAGE, UNIT_FAILED) and self._machines.probes.has_changed_recently(subject.node):
+                wait = max(wait, BRIEF_REPAIR)
             if now - self._gone[subject] >= wait:
                 ripe[subject] = ending
         return ripe
@@ -265,6 +280,9 @@ class NewsDesk:
         parts = self._machines.parts(subject.node)
         if any((each.finding, each.part.name) == (subject.id, subject.part) for each in parts.faults):
             return Ending.SILENCED
+        warned = (each.part for each in parts.faults if each.finding == UNIT_WARNING)
+        if any(unit.name == subject.part and not unit.only_restarts for unit in warned):
+            return None  # it was restarted, and has failed again
         return Ending.PART_REMOVED if subject.part in parts.removed else Ending.RESOLVED
 
     def _ending_of_service(self, subject: Subject) -> Ending | None:

@@ -108,7 +108,7 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
         yield from _devices(disk, number)
     yield "/proc/self/mountinfo", _text(mountinfo(host))
     if host.disks and not host.installer:
-        yield "/proc/mdstat", _text(_mdstat(host))
+        yield "/proc/mdstat", _text(mdstat(host))
         yield "/etc/fstab", _text(fstab(host))
         yield DATA.target, File(DIRECTORY)
         if "unlocked-by-hand" in host.faults:
@@ -137,7 +137,7 @@ def _self_restart() -> Iterator[tuple[str, File]]:
         yield f"/sys/class/watchdog/watchdog0/{name}", _text(f"{value}\n")
 
 
-def _mdstat(host: Host) -> str:
+def mdstat(host: Host) -> str:
     name = host.disks[0].kernel
     member = f"{name}p2" if name[-1].isdigit() else f"{name}2"
     is_degraded = "mirror-degraded" in host.faults

@@ -11,6 +11,7 @@ from plasmatui.sim.host.commands import (
     archives,
     basic,
     boot_partition,
+    change_probe,
     curl,
     disks,
     erase,
@@ -103,6 +104,8 @@ async def _shell(call: Call) -> int:
         shell.set_parameters(arguments[2] if len(arguments) > 2 else "sh", arguments[3:])
         if arguments[2:3] and arguments[2] in node_command.SCRIPTS:
             return node_command.SCRIPTS[arguments[2]](call, arguments[3:])
+        if arguments[2:3] == [change_probe.NAME]:
+            return await change_probe.run(call, arguments[3:])
         if _ENDS_BY_MARK in script:
             return await _end_marked(call, arguments[3:])
         if hardware.FROM_SYS in script:

@@ -1,0 +1,45 @@
+"""Imitates the script of `checks/change_probe.py`. The lab runs the real one."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+
+from plasmatui.sim.host.backup_unit import update_backup_unit
+from plasmatui.sim.host.host import Host
+from plasmatui.sim.host.mounts import mountinfo, mounts
+from plasmatui.sim.host.node_files import mdstat
+from plasmatui.sim.host.shell import Call
+from plasmatui.sim.host.units import UnitState
+
+NAME = "plasmatui-probe"
+
+
+async def run(call: Call, arguments: list[str]) -> int:
+    interval, rounds, paths = float(arguments[0]), int(arguments[1]), arguments[3:]
+    printed: dict[str, list[str]] = {}
+    for _ in range(rounds):
+        sections = _sections(call.host, paths)
+        for name, lines in sections.items():
+            if printed.get(name) != lines:
+                call.write("\n".join((*lines, f"{name}\0")).encode())
+        printed = sections
+        with contextlib.suppress(TimeoutError):
+            # All nodes wake up together, which saves a large rack most of its timers.
+            async with asyncio.timeout(interval - (time.monotonic() + 0.1) % interval + 0.1):
+                await call.over.wait()
+                break
+    return 0
+
+
+def _sections(host: Host, paths: list[str]) -> dict[str, list[str]]:
+    update_backup_unit(host)
+    files = {"/proc/self/mountinfo": mountinfo(host), "/proc/mdstat": mdstat(host) if host.disks else ""}
+    units = (unit for unit in host.units.all() if unit.state in (UnitState.FAILED, UnitState.ACTIVATING))
+    asked = (mount for mount in mounts(host) if mount.target in paths)
+    return {
+        "kernel": [f"{path}:{line}" for path, text in files.items() for line in text.splitlines()],
+        "units": [f"{unit.name} loaded {unit.state} {unit.substate} {unit.description}" for unit in units],
+        "space": [f"{mount.size} {mount.size - mount.used} 0 0 {mount.target}" for mount in asked],
+    }
