@@ -1,0 +1,107 @@
+"""The rules on typing, powering on and downgrading, each beside the harmless case that looks like it."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.model.diagnosis import Boot, Evidence
+from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
+from plasmatui.model.hazards import HazardKind, hazards_of
+from plasmatui.model.life_signs import LifeSigns
+from plasmatui.model.node import ConsoleState, PenHolder, PowerState, StageState
+from plasmatui.model.step import Effect
+from plasmatui.model.system import Mark
+from plasmatui.model.typist import Typist
+from plasmatui.model.why_off import OffReason, WhyOff
+from plasmatui.model.words import Power, Stage
+from plasmatui.operations.members.condition import Condition
+from plasmatui.operations.members.downgrade import is_started_for_failed_boot
+from plasmatui.operations.runner.ports import ShortMemory
+from plasmatui.operations.update.known_marks import GENERATIONS, known_marks, note_login, note_marks
+from tests.support.states import node
+
+
+def kinds(state, **options):
+    return [each.kind for each in hazards_of((Effect.STOPS_MACHINE,), state, (), **options)]
+
+
+def test_only_a_keystroke_makes_an_open_console_a_hazard():
+    pen = PenHolder(1, "operator", "pts/1", 1.0)
+    assert kinds(node("n1", console=ConsoleState(pen=pen))) == []
+    typing = ConsoleState(pen=pen, typist=Typist("operator", "", 2.0))
+    assert kinds(node("n1", console=typing)) == [HazardKind.CONSOLE_IN_USE]
+
+
+@pytest.mark.parametrize(
+    ("why_off", "for_an_operation", "for_a_person"),
+    [
+        (WhyOff((OffReason.MAINS,)), [], []),
+        (None, [HazardKind.TAKEN_OUT], []),
+        (WhyOff(), [HazardKind.TAKEN_OUT], []),
+        (WhyOff((OffReason.COMMAND,)), [HazardKind.TAKEN_OUT], []),
+        (WhyOff((OffReason.MAINS, OffReason.SHUTDOWN)), [HazardKind.TAKEN_OUT], []),
+        (WhyOff((OffReason.POWER_FAULT,)), [HazardKind.UNSAFE_TO_START], [HazardKind.UNSAFE_TO_START]),
+    ],
+)
+def test_operation_decides_to_power_on_only_after_ac_loss(why_off, for_an_operation, for_a_person):
+    state = node("n1", power=PowerState(Power.OFF), why_off=why_off)
+    assert (kinds(state, decides_power=True), kinds(state)) == (for_an_operation, for_a_person)
+
+
+def test_operation_may_restart_a_machine_that_is_on():
+    assert kinds(node("n1"), decides_power=True) == []
+
+
+def login(booted, running, default):
+    base = running.removesuffix("-special")
+    return SystemFacts(1.0, SystemKind.NIXOS, boot_id=booted, booted=booted, running=running, base=base, next=default)
+
+
+@pytest.mark.parametrize(
+    ("logins", "has_worked"),
+    [
+        pytest.param([], False, id="never seen"),
+        pytest.param([("a", "a", "a")], True, id="booted"),
+        pytest.param([("a-special", "a-special", "a")], True, id="booted as a specialisation"),
+        pytest.param([("a", "a", "a"), ("a", "b", "b")], False, id="only switched to"),
+        pytest.param([("a", "a", "a"), ("a", "a", "b")], False, id="staged"),
+        pytest.param([("a", "a", "a"), ("b", "b", "b"), ("b", "a", "a")], True, id="rolled back to"),
+    ],
+)
+def test_default_has_worked_once_it_has_booted_up_to_a_login(logins, has_worked):
+    memory = ShortMemory()
+    for each in logins:
+        note_login("n1", memory, login(*each))
+    assert known_marks("n1", memory).default_has_worked is has_worked
+
+
+def test_record_without_a_default_protects_the_last_booted_system_until_it_is_rejected():
+    memory = ShortMemory()
+    memory.put(GENERATIONS + "n1", b'{"booted": {"a": {"id": "first", "seen": 1.0}}}')
+    assert known_marks("n1", memory).default_has_worked
+    note_marks("n1", memory, {"a": Mark.REJECTED})
+    assert not known_marks("n1", memory).default_has_worked
+
+
+CRASHED = {"stage": StageState(Stage.FIRST_BOOT, 1.0, outcome="stopped", has_crashed=True)}
+RECORDED = {"console": ConsoleState(since=0.5), "facts": NodeFacts(system=login("a", "a", "a"))}
+UNRECORDED = {"console": ConsoleState(since=2.0)}
+
+
+@pytest.mark.parametrize(
+    ("evidence", "fields", "is_script", "may_downgrade"),
+    [
+        pytest.param({"boot": Boot.STOPPED}, {}, False, True, id="failed boot"),
+        pytest.param({"boot": Boot.STOPPED}, CRASHED, True, False, id="panic of a running system"),
+        pytest.param({"signs": LifeSigns(is_locked_up=True)}, UNRECORDED, True, False, id="lock-up"),
+        pytest.param({"is_off": True}, UNRECORDED, True, False, id="off"),
+        pytest.param({}, RECORDED, True, False, id="hang without a boot on its console"),
+        pytest.param({}, UNRECORDED, True, True, id="unknown, with --yes"),
+        pytest.param({}, UNRECORDED, False, False, id="unknown, and a person can answer"),
+    ],
+)
+def test_recover_may_downgrade_only_if_it_was_run_for_the_failed_boot(evidence, fields, is_script, may_downgrade):
+    site = SimpleNamespace(state=lambda name: node(name, **fields), boots=SimpleNamespace(current=lambda _: None))
+    work = SimpleNamespace(node="n1", site=site, unattended=is_script)
+    found = Condition(Evidence(accepts_login=False, **evidence), ssh="no answer")
+    assert is_started_for_failed_boot(work, found) is may_downgrade
