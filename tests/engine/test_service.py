@@ -17,6 +17,7 @@ from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import LogFilter
 from plasmatui.model.event import EventLine, Note
+from plasmatui.model.exchange import AskTrace, FollowTrace
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import BootDeviceOrder, OperationRecord, PowerOrder
 from plasmatui.model.words import OperationState, Power, PowerAction
@@ -187,6 +188,8 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         wire.AskPlanOutput(99),
         wire.DropPlan(99),
         wire.AskOperationLog(1, "n1"),
+        AskTrace(1),
+        FollowTrace(),
         wire.ListOperations(),
         wire.ListEvents(),
         wire.AskFaultHistory(0.0),

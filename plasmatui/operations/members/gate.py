@@ -41,6 +41,7 @@ from plasmatui.remote.units import Units, read_units
 from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
 from plasmatui.storage.presence import ask_absent_devices, read_presence
 from plasmatui.text import clean_line
+from plasmatui.trace.recording import withheld
 
 INTERVAL: Final = 0.5
 MAX_INTERVAL: Final = 3.0
@@ -334,7 +335,8 @@ async def _own_check(work: NodeWork) -> str:
     check = work.site.inventory().policy.check
     if not check:
         return await healthy(work)
-    ran = await system(work).run(("sh", "-c", check), limit=CHECK_TIMEOUT)
+    with withheld("policy.check"):
+        ran = await system(work).run(("sh", "-c", check), limit=CHECK_TIMEOUT)
     output = (ran.err.strip() or ran.out.strip()).decode(errors="replace").splitlines()
     text = f"the check `{check}` ended with code {ran.status}{f': {output[-1]}' if output else ''}"
     return clean_line(text, 300) if ran.status != 0 else await healthy(work)

@@ -131,6 +131,13 @@ def test_a_time_of_day_that_is_over_is_tomorrows(now: float) -> None:
     assert now + 80000 < _later(over) < now + 90001
 
 
+def test_verbose_without_the_role_still_runs_the_command(cli: Cli, engine: Served) -> None:
+    engine.role = Role.OPERATOR
+    plain, verbose = cli("nodes", "--json"), cli("nodes", "--json", "-v")
+    assert (verbose.code, verbose.json.keys()) == (plain.code, plain.json.keys())
+    assert "-v is ignored, because it needs the role admin" in verbose.err
+
+
 def test_a_role_that_is_too_small_is_said_before_anything_is_planned(cli: Cli, engine: Served) -> None:
     engine.role = Role.OPERATOR
     outcome = cli("reprovision", "node01", "--yes", "--confirm", "node01")
