@@ -30,7 +30,7 @@ _ASSERTED: Final = {
     (0x09, 0x03): PowerEvent.LID_OPENED,  # power unit: interlock power down
     (0x09, 0x04): PowerEvent.MAINS_LOST,  # power unit: AC lost
     (0x09, 0x05): PowerEvent.POWER_FAULT,  # power unit: soft power control failure
-    (0x09, 0x06): PowerEvent.POWER_FAULT,  # power unit: failure
+    (0x09, 0x06): PowerEvent.POWER_UNIT_FAILED,
     (0x0C, 0x01): PowerEvent.MEMORY_ERROR,  # uncorrectable ECC
     (0x0C, 0x0A): PowerEvent.OVERHEATED,  # memory: critical overtemperature
     (0x12, 0x01): PowerEvent.STARTED,  # OEM system boot event

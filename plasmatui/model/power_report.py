@@ -27,6 +27,7 @@ class PowerEvent(StrEnum):
     MAINS_LOST = "mains-lost"
     OVERHEATED = "overheated"
     POWER_FAULT = "power-fault"
+    POWER_UNIT_FAILED = "power-unit-failed"
     LID_OPENED = "lid-opened"
     LID_CLOSED = "lid-closed"
     COMMAND = "command"
@@ -51,10 +52,12 @@ class RestorePolicy(StrEnum):
 
 
 class PowerRecord(msgspec.Struct, frozen=True):
-    """`stamp`: seconds on the BMC's clock, which may be wrong or count from the BMC's start. None if it has none."""
+    """`stamp`: seconds on the BMC's clock, which may be wrong or count from the BMC's start. None if it has none.
+    `text`: the record in words."""
 
     event: PowerEvent
     stamp: float | None
+    text: str = ""
 
 
 class PowerReport(msgspec.Struct, frozen=True):

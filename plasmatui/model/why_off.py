@@ -5,6 +5,8 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.model.power_report import ChassisFlag, PowerRecord
+
 
 class OffReason(StrEnum):
     """In the order in which they are named."""
@@ -35,9 +37,12 @@ _CLAUSES: Final = {
 
 
 class WhyOff(msgspec.Struct, frozen=True):
-    """The BMC's answer. `reasons`: all that apply to this time that the machine is off; none if it does not know."""
+    """The BMC's answer. `reasons`: all that apply to this time that the machine is off; none if it does not know.
+    `records`, `flags`: the evidence for them."""
 
     reasons: tuple[OffReason, ...] = ()
+    records: tuple[PowerRecord, ...] = ()
+    flags: tuple[ChassisFlag, ...] = ()
 
     @property
     def has_only_lost_mains(self) -> bool:

@@ -29,7 +29,7 @@ class Machine:
         return self
 
     def logs(self, *events):
-        self.records += [PowerRecord(event, self.now + self.skew) for event in events]
+        self.records += [PowerRecord(event, self.now + self.skew, event.value) for event in events]
         return self
 
     def shows(self, *flags):
@@ -48,8 +48,8 @@ class Machine:
     def reasons(self):
         flags = {flag: flag in self.flags for flag in ChassisFlag}
         report = PowerReport(flags, self.stays_off, tuple(self.records), self.now + self.skew)
-        self.past, why_off = outages.explain(outages.seen_off(self.past, self.now), report, self.now)
-        return why_off.reasons
+        self.past, self.why_off = outages.explain(outages.seen_off(self.past, self.now), report, self.now)
+        return self.why_off.reasons
 
 
 @pytest.mark.parametrize("skew", [0, MONTH, -MONTH, 3600, -1.8e9])
@@ -166,3 +166,26 @@ def test_a_lid_is_closed_by_its_flag_or_by_its_record():
     assert (machine.reasons(), machine.shows().reasons()) == ((OPEN_LID,), ())
     machine = Machine().logs(PowerEvent.LID_OPENED)
     assert (machine.reasons(), machine.logs(PowerEvent.LID_CLOSED).reasons()) == ((OPEN_LID,), ())
+
+
+def test_power_unit_failure_is_excused_only_by_the_ac_loss_that_follows_it():
+    failed, fault = PowerEvent.POWER_UNIT_FAILED, OffReason.POWER_FAULT
+    assert Machine().logs(failed).is_unseen_for(700).logs(LOST).reasons() == (MAINS,)
+    assert Machine().is_unseen_for(700).logs(LOST, failed).reasons() == (MAINS, fault)
+    assert Machine().logs(PowerEvent.POWER_FAULT).is_unseen_for(700).logs(LOST).reasons() == (MAINS, fault)
+    unplugged_later = Machine().logs(failed)
+    assert unplugged_later.reasons() == (fault,)
+    assert unplugged_later.is_unseen_for(700).logs(LOST).reasons() == (fault,)
+
+
+def test_intrusion_record_is_ignored_only_if_a_restarted_bmc_repeats_a_latched_flag():
+    opened = PowerEvent.LID_OPENED
+    assert Machine(LID).logs(opened).is_unseen_for(700).logs(LOST).reasons() == (MAINS, OPEN_LID)
+    assert Machine(LID).is_unseen_for(700).logs(LOST, opened).reasons() == (MAINS,)
+    assert Machine().is_unseen_for(700).logs(LOST, opened).reasons() == (MAINS, OPEN_LID)
+
+
+def test_evidence_is_the_newest_record_of_each_reason_or_else_its_flag():
+    machine = Machine().logs(PowerEvent.BUTTON).wait(MONTH).logs(TRIP).wait(5).logs(TRIP)
+    machine.shows(LID, ChassisFlag.COOLING_FAULT).reasons()
+    assert (machine.why_off.records, machine.why_off.flags) == ((machine.records[-1],), (LID,))

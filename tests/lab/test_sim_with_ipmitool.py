@@ -123,7 +123,7 @@ async def test_ipmitool_reads_flags_and_events_as_we_do(rack: Rack, monkeypatch:
         (0x09, 3): ("Interlock power down", PowerEvent.LID_OPENED),
         (0x09, 4): ("| AC lost", PowerEvent.MAINS_LOST),
         (0x09, 5): ("Soft-power control failure", PowerEvent.POWER_FAULT),
-        (0x09, 6): ("Failure detected", PowerEvent.POWER_FAULT),
+        (0x09, 6): ("Failure detected", PowerEvent.POWER_UNIT_FAILED),
         (0x0C, 10): ("Critical Overtemperature", PowerEvent.OVERHEATED),
         (0x12, 1): ("OEM System boot event", PowerEvent.STARTED),
         (0x14, 0): ("Power Button pressed", PowerEvent.BUTTON),

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.power_events import power_event
+from plasmatui.bmc.power_events import SENSOR_SPECIFIC, power_event
 from plasmatui.model.power_report import ChassisFlag, PowerRecord, PowerReport, RestorePolicy
 
 MOST_RECORDS: Final = 4096
@@ -63,7 +63,21 @@ def _power_record(record: bytes) -> PowerRecord | None:
     event = power_event(sensor_type, event_type & 0x7F, data & 0x0F, is_deasserted=bool(event_type & 0x80))
     if record_type != _SYSTEM_EVENT or event is None:
         return None
-    return PowerRecord(event, None if stamp == _NO_STAMP else stamp)
+    text = _describe(sensor_type, event_type & 0x7F, data & 0x0F)
+    return PowerRecord(event, None if stamp == _NO_STAMP else stamp, text)
+
+
+def _describe(sensor_type: int, event_type: int, offset: int) -> str:
+    """Name an event by its sensor's type, because the sensor's name is not read."""
+    from pyghmi.ipmi.private import constants
+
+    if event_type == SENSOR_SPECIFIC:
+        events = constants.sensor_type_offsets.get(sensor_type, {})
+    else:
+        events = constants.generic_type_offsets.get(event_type, {})
+    sensor = constants.sensor_type_codes.get(sensor_type, f"Sensor type {sensor_type:#04x}")
+    description = events[offset]["desc"] if offset in events else f"event {offset:#04x}"
+    return f"{sensor}: {description}"
 
 
 class EventLog:

@@ -11,7 +11,9 @@ from plasmatui.bmc.redfish import ipmi_events, logs, parse, readings
 from plasmatui.bmc.redfish.http import RedfishHttp
 from plasmatui.bmc.redfish.parse import Json
 from plasmatui.bmc.redfish.walk import resource
+from plasmatui.model.bmc import SelEntry
 from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport, RestorePolicy
+from plasmatui.text import clean_line
 
 _EVENT_DATA: Final = re.compile(r"0[xX](?P<type>[0-9A-Fa-f]{2})?[0-9A-Fa-f](?P<offset>[0-9A-Fa-f])[0-9A-Fa-f]{4}")
 """IPMI's three bytes of event data, perhaps after the byte with direction and type (DSP0268, LogEntry.MessageId)."""
@@ -49,11 +51,17 @@ async def read(http: RedfishHttp, system: parse.System) -> PowerReport:
         if error.id != "unsupported":
             raise
         entries = []
-    records = tuple(PowerRecord(event, each.entry.time) for each in entries if (event := event_of(each.body)))
+    records = tuple(
+        PowerRecord(event, each.entry.time, _describe(each.entry)) for each in entries if (event := event_of(each.body))
+    )
     manager = await resource(http, system.managers[0]) if system.managers else {}
     clock = parse.when(parse.text(manager, "DateTime"))
     stays_off = system.restore_policy is RestorePolicy.ALWAYS_OFF
     return PowerReport(parse.chassis_flags(chassis), stays_off, records, clock)
+
+
+def _describe(entry: SelEntry) -> str:
+    return clean_line(": ".join(filter(None, (entry.sensor, entry.event))), 200)
 
 
 async def restore_policy(http: RedfishHttp, system: parse.System) -> RestorePolicy | None:

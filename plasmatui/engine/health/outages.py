@@ -49,10 +49,21 @@ _OF_LID: Final = frozenset((ChassisFlag.INTRUSION, ChassisFlag.INTERLOCK, Chassi
 _OF_EVENTS: Final = {
     PowerEvent.OVERHEATED: OffReason.HEAT,
     PowerEvent.POWER_FAULT: OffReason.POWER_FAULT,
+    PowerEvent.POWER_UNIT_FAILED: OffReason.POWER_FAULT,
     PowerEvent.COMMAND: OffReason.COMMAND,
     PowerEvent.BUTTON: OffReason.BUTTON,
     PowerEvent.SHUTDOWN: OffReason.SHUTDOWN,
     PowerEvent.WATCHDOG: OffReason.WATCHDOG,
+}
+_SHOWN_BY_EVENTS: Final = {
+    **_OF_EVENTS,
+    PowerEvent.MAINS_LOST: OffReason.MAINS,
+    PowerEvent.LID_OPENED: OffReason.OPEN_LID,
+}
+_SHOWN_BY_FLAGS: Final = {
+    **_OF_FLAGS,
+    **dict.fromkeys(_OF_LID, OffReason.OPEN_LID),
+    ChassisFlag.LAST_AC_FAILED: OffReason.MAINS,
 }
 
 
@@ -145,7 +156,11 @@ def explain(past: PowerPast, report: PowerReport, now: float) -> tuple[PowerPast
     assert outage is not None
     records = _since_last_start(report.records)
     begin = _begin(past, outage)
-    events = [each.event for each in records if _may_be_since(begin, each, report, now)]
+    losses = [each for each in records if _is_loss_between(begin, outage.cause_until, each, report, now)]
+    records = _without_side_effects([each for each in records if _may_be_since(begin, each, report, now)], losses)
+    if report.flags.get(ChassisFlag.INTRUSION) and _is_habit(ChassisFlag.INTRUSION, past, outage):
+        records = [each for each in records if not _is_repeated_intrusion(each, outage, report, now)]
+    events = [each.event for each in records]
     new_flags = {flag for flag, is_set in report.flags.items() if is_set and not _is_habit(flag, past, outage)}
 
     lasting = {_OF_EVENTS[event] for event in events if event in _OF_EVENTS}
@@ -163,11 +178,39 @@ def explain(past: PowerPast, report: PowerReport, now: float) -> tuple[PowerPast
     reasons = set(outage.reasons)
     if shows_open_lid or (_was_left_open(events) and not outage.had_lid_flag):
         reasons.add(OffReason.OPEN_LID)
-    losses = (moment(each, report, now) for each in records if each.event is PowerEvent.MAINS_LOST)
-    has_mains_record = any(at is not None and begin <= at <= outage.cause_until + ROUNDING for at in losses)
-    if _has_lost_mains(outage, report, has_record=has_mains_record):
+    if _has_lost_mains(outage, report, has_record=bool(losses)):
         reasons.add(OffReason.MAINS)
-    return replace(past, outage=outage), WhyOff(tuple(each for each in OffReason if each in reasons))
+    return replace(past, outage=outage), _with_evidence(reasons, records, new_flags)
+
+
+def _is_loss_between(begin: float, end: float, record: PowerRecord, report: PowerReport, now: float) -> bool:
+    at = moment(record, report, now)
+    return record.event is PowerEvent.MAINS_LOST and at is not None and begin <= at <= end + ROUNDING
+
+
+def _is_repeated_intrusion(record: PowerRecord, outage: Outage, report: PowerReport, now: float) -> bool:
+    """A BMC logs a latched intrusion again when it starts. A record from before it lost power is a real one."""
+    if record.event is not PowerEvent.LID_OPENED or outage.ran_until is None or not outage.longest_gap:
+        return False
+    return _may_be_since(outage.ran_until + ROUNDING, record, report, now)
+
+
+def _without_side_effects(records: list[PowerRecord], losses: Sequence[PowerRecord]) -> list[PowerRecord]:
+    """Intel boards log a failure of the power unit as the voltage drops, and "AC lost" when it is back."""
+    last_loss = max((index for index, each in enumerate(records) if each in losses), default=0)
+    before = [each for each in records[:last_loss] if each.event is not PowerEvent.POWER_UNIT_FAILED]
+    return before + records[last_loss:]
+
+
+def _with_evidence(reasons: set[OffReason], records: Sequence[PowerRecord], flags: set[ChassisFlag]) -> WhyOff:
+    """Give each reason its newest record, or else its flags."""
+    newest = {_SHOWN_BY_EVENTS.get(each.event): each for each in records if each.text}
+    unrecorded = reasons - newest.keys()
+    return WhyOff(
+        tuple(each for each in OffReason if each in reasons),
+        tuple(record for reason, record in newest.items() if reason in reasons),
+        tuple(flag for flag in sorted(flags) if _SHOWN_BY_FLAGS[flag] in unrecorded),
+    )
 
 
 def _after_unseen_start(past: PowerPast, report: PowerReport, now: float) -> PowerPast:

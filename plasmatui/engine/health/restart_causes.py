@@ -39,6 +39,7 @@ _OF_POWER: Final = {
     PowerEvent.MAINS_LOST: "a loss of mains power",
     PowerEvent.OVERHEATED: "a critical temperature",
     PowerEvent.POWER_FAULT: "a power fault",
+    PowerEvent.POWER_UNIT_FAILED: "a power fault",
     PowerEvent.WATCHDOG: "a power-off by the watchdog",
     PowerEvent.COMMAND: "a command to switch it off",
     PowerEvent.BUTTON: "a press of the power button",

@@ -52,7 +52,7 @@ def test_only_whole_system_events_count():
     of_vendor = lost[:2] + b"\xc0" + lost[3:]
     one_supply = Event(100, 0x08, 41, 0x6F, b"\x03\xff\xff").encode(2)
     report = report_of(b"\x00", [lost, lost[:9], of_vendor, one_supply], 130)
-    assert report.records == (PowerRecord(PowerEvent.MAINS_LOST, 100),)
+    assert report.records == (PowerRecord(PowerEvent.MAINS_LOST, 100, "Power Unit: Power input lost"),)
     assert ChassisFlag.LAST_AC_FAILED not in report.flags
 
 
