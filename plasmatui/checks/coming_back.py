@@ -144,7 +144,7 @@ async def after_power_cut(context: Context) -> Found:
         system = await _system(context, node)
         return policy, _UNREAD if system is None else _UNLOCKING[system.unlocking]
 
-    return summary(await context.each(tuple(context.inventory.nodes), one))
+    return summary(await context.each(_nodes_with_a_system(context), one))
 
 
 async def _after_crash(context: Context, judge: Callable[[System], Verdict]) -> Found:
@@ -152,7 +152,12 @@ async def _after_crash(context: Context, judge: Callable[[System], Verdict]) -> 
         system = await _system(context, node)
         return (_UNREAD,) if system is None else (judge(system), _UNLOCKING[system.unlocking])
 
-    return summary(await context.each(tuple(context.inventory.nodes), one))
+    return summary(await context.each(_nodes_with_a_system(context), one))
+
+
+def _nodes_with_a_system(context: Context) -> tuple[str, ...]:
+    """A blank machine has nothing to restart. One that is running may have a system that no login has seen yet."""
+    return tuple(node for node in context.inventory.nodes if context.installed(node) or context.runs(node))
 
 
 async def _policy(context: Context, node: str) -> Verdict:

@@ -21,7 +21,7 @@ class CheckState(StrEnum):
 
 
 class Check(msgspec.Struct, frozen=True):
-    """One line of the checklist. `what` is the expected state."""
+    """One line of the checklist. `what` names its subject, so that it is true whatever the result."""
 
     id: str
     group: str
@@ -98,7 +98,7 @@ class Certificates(msgspec.Struct, frozen=True, tag="certificates"):
     certificates: tuple[CertificateSeen, ...]
 
 
-DHCP_SERVERS: Final = Check("dhcp-servers", "PXE server", "only one DHCP server answers where machines boot")
+DHCP_SERVERS: Final = Check("dhcp-servers", "PXE server", "number of DHCP servers on the boot network")
 """Run by the command itself, and only if an interface is named, because it needs root."""
 
 _PXE, _BMC, _SSH, _DNS = "PXE server", "BMCs", "Nodes over SSH", "Names"
@@ -107,81 +107,77 @@ _CERTIFICATES, _CLUSTER, _HERE = "Certificates and secrets", "Cluster", "This ho
 _RESTARTS: Final = "Automatic restarts"
 
 INFORMATIVE: Final = (
-    Check("after-panic", _RESTARTS, "every node comes back alone after a kernel panic"),
-    Check("after-hang", _RESTARTS, "every node comes back alone after a hang"),
-    Check("after-power-cut", _RESTARTS, "every node comes back alone after a power cut"),
+    Check("after-panic", _RESTARTS, "automatic restart after a kernel panic"),
+    Check("after-hang", _RESTARTS, "automatic restart after a hang"),
+    Check("after-power-cut", _RESTARTS, "automatic restart after a power cut"),
 )
 """These end with a warning at worst, also without an answer, so they never change the exit code."""
 
 CHECKS: Final = (
-    Check("tftp-loaders", _PXE, "every configured boot loader is served over TFTP, complete"),
-    Check("loader-architecture", _PXE, "every boot loader fits the architecture of its machines"),
-    Check("http-port", _PXE, "the HTTP server accepts connections"),
-    Check("http-script", _PXE, "the boot script is served over HTTP"),
-    Check("http-loaders", _PXE, "loaders for UEFI HTTP boot are served"),
-    Check("http-kernel", _PXE, "every profile's kernel is served and is a kernel"),
-    Check("http-initrd", _PXE, "every profile's initrd is served"),
-    Check("http-netboot", _PXE, "every profile's netboot.ipxe is served and belongs to its kernel"),
-    Check("http-ranges", _PXE, "the HTTP server supports range requests, so that interrupted transfers resume"),
-    Check("assets-served", _PXE, "served files have the same size as those on disk"),
-    Check("dhcp-port", _PXE, "a DHCP server listens on the PXE server"),
-    Check("boot-service", _PXE, "the boot service accepts connections"),
-    Check("clock-pxe", _PXE, "the PXE server's clock agrees with this host's"),
-    Check("bmc-reachable", _BMC, "all BMCs reachable, login works"),
-    Check("bmc-credentials", _BMC, "BMC passwords set, not factory defaults"),
-    Check("bmc-power", _BMC, "every BMC reports its power state"),
-    Check("boot-device", _BMC, "every BMC reports its next boot device"),
-    Check("boot-override", _BMC, "no machine is set to boot from the network every time"),
-    Check("bios-needs", _BMC, "UEFI, network boot, serial redirection and virtualisation are on, Secure Boot is off"),
-    Check("bios-profile", _BMC, "every machine has the BIOS settings of its profile"),
-    Check("hardware-minimum", _BMC, "every machine has the cores and memory that its profile needs"),
-    Check("console-open", _BMC, "every serial console is open"),
-    Check("console-recorded", _BMC, "every open console is recorded"),
-    Check("identity", _BMC, "BMC, address and name of each node are one machine"),
-    Check("ssh-key", _SSH, "the provisioning key exists, is private, and can be used"),
-    Check("host-keys", _SSH, "the host key of every installed node is known"),
-    Check("ssh-login", _SSH, "running nodes accept the provisioning key"),
-    Check("clock-nodes", _SSH, "the nodes' clocks agree with this host's"),
-    Check("node-space", _SSH, "/nix/store of the nodes has room for another system"),
-    Check("node-load", _SSH, "the nodes have CPU, memory and disk to spare"),
-    Check("node-health", _SSH, "no node has a fault of its power, hardware or system"),
-    Check("node-watched", _SSH, "the engine can monitor each node that runs"),
+    Check("tftp-loaders", _PXE, "boot loaders over TFTP"),
+    Check("loader-architecture", _PXE, "architecture of the boot loaders"),
+    Check("http-port", _PXE, "connection to the HTTP server"),
+    Check("http-script", _PXE, "boot script over HTTP"),
+    Check("http-loaders", _PXE, "loaders for UEFI HTTP boot"),
+    Check("http-kernel", _PXE, "each profile's kernel over HTTP"),
+    Check("http-initrd", _PXE, "each profile's initrd over HTTP"),
+    Check("http-netboot", _PXE, "each profile's netboot.ipxe over HTTP"),
+    Check("http-ranges", _PXE, "HTTP range requests, for resuming transfers"),
+    Check("assets-served", _PXE, "size of served files, compared with those on disk"),
+    Check("dhcp-port", _PXE, "DHCP port of the PXE server"),
+    Check("boot-service", _PXE, "connection to the boot service"),
+    Check("clock-pxe", _PXE, "clock of the PXE server"),
+    Check("bmc-reachable", _BMC, "BMC connections and logins"),
+    Check("bmc-credentials", _BMC, "BMC passwords"),
+    Check("bmc-power", _BMC, "power state readings"),
+    Check("boot-device", _BMC, "boot device readings"),
+    Check("boot-override", _BMC, "persistent boot overrides"),
+    Check("bios-needs", _BMC, "BIOS settings for UEFI, network boot, serial console, virtualisation and Secure Boot"),
+    Check("bios-profile", _BMC, "BIOS settings, compared with the profile"),
+    Check("hardware-minimum", _BMC, "cores and memory, compared with the profile"),
+    Check("console-open", _BMC, "serial console sessions"),
+    Check("console-recorded", _BMC, "console recording"),
+    Check("identity", _BMC, "identity of each node's BMC, address and name"),
+    Check("ssh-key", _SSH, "provisioning key and its permissions"),
+    Check("host-keys", _SSH, "host keys of installed nodes"),
+    Check("ssh-login", _SSH, "SSH login with the provisioning key"),
+    Check("clock-nodes", _SSH, "clocks of the nodes"),
+    Check("node-space", _SSH, "free space in /nix/store on the nodes"),
+    Check("node-load", _SSH, "CPU, memory and disk usage of the nodes"),
+    Check("node-health", _SSH, "power, hardware and system health"),
+    Check("node-watched", _SSH, "monitoring of running nodes"),
     *INFORMATIVE,
-    Check("dns-forward", _DNS, "every node's name resolves to its production address"),
-    Check("dns-reverse", _DNS, "every production address resolves to its node's name"),
-    Check("cluster-ca", _CERTIFICATES, "the cluster's CA certificate exists, is a CA's, and does not expire soon"),
-    Check("service-chain", _CERTIFICATES, "every service's certificate is trusted for its node's name"),
-    Check("service-expiry", _CERTIFICATES, "no service's certificate expires soon"),
-    Check("service-names", _CERTIFICATES, "every service's certificate names its node, not in the common name alone"),
-    Check("secrets-present", _CERTIFICATES, "every node has its secrets"),
-    Check("secrets-modes", _CERTIFICATES, "no other user can read the secrets"),
-    Check(
-        "secrets-certificates",
-        _CERTIFICATES,
-        "certificates in the secrets match key and node, and do not expire soon",
-    ),
-    Check("quorum-voters", _CLUSTER, "the number of voters is odd, and three or more"),
-    Check("quorum-members", _CLUSTER, "every raft group lists the voters of the inventory and no others"),
-    Check("quorum-margin", _CLUSTER, "every raft group can lose a voter"),
-    Check("service-health", _CLUSTER, "every service of the nodes that are on is healthy"),
-    Check("iam-login", _CLUSTER, "IAM accepts the cluster's token, and lists its users"),
-    Check("node-reach", _CLUSTER, "the nodes reach the voters' service and raft ports"),
-    Check("node-firewall", _CLUSTER, "a generated firewall admits the address that this host comes from"),
-    Check("flake-nodes", _HERE, "the flake evaluates and names every node"),
-    Check("disks-named", _HERE, "every node's disks are named by id"),
-    Check("tools", _HERE, "the programs that installations need are installed"),
-    Check("space-journal", _HERE, "there is room for the journal and the recordings"),
-    Check("space-assets", _HERE, "there is room for boot images"),
-    Check("space-store", _HERE, "/nix/store of this host has room for builds"),
-    Check("journal", _HERE, "the journal is written"),
-    Check("log-sources", _HERE, "every log source can be read"),
-    Check("log-recent", _HERE, "every log source has recent lines"),
+    Check("dns-forward", _DNS, "forward DNS of node names"),
+    Check("dns-reverse", _DNS, "reverse DNS of production addresses"),
+    Check("cluster-ca", _CERTIFICATES, "cluster CA certificate"),
+    Check("service-chain", _CERTIFICATES, "trust chain of service certificates"),
+    Check("service-expiry", _CERTIFICATES, "expiry of service certificates"),
+    Check("service-names", _CERTIFICATES, "subject alternative names of service certificates"),
+    Check("secrets-present", _CERTIFICATES, "each node's secrets"),
+    Check("secrets-modes", _CERTIFICATES, "permissions of the secrets"),
+    Check("secrets-certificates", _CERTIFICATES, "key, name and expiry of certificates in the secrets"),
+    Check("quorum-voters", _CLUSTER, "number of voters (should be odd, and at least three)"),
+    Check("quorum-members", _CLUSTER, "raft membership, compared with the inventory"),
+    Check("quorum-margin", _CLUSTER, "failure tolerance of each raft group"),
+    Check("service-health", _CLUSTER, "service health on running nodes"),
+    Check("iam-login", _CLUSTER, "IAM login with the cluster's token"),
+    Check("node-reach", _CLUSTER, "connections from nodes to the voters' service and raft ports"),
+    Check("node-firewall", _CLUSTER, "access from this host through generated firewalls"),
+    Check("flake-nodes", _HERE, "flake evaluation, and its list of nodes"),
+    Check("disks-named", _HERE, "disk names (should be by id)"),
+    Check("tools", _HERE, "programs needed for installations"),
+    Check("space-journal", _HERE, "free space for the journal and the recordings"),
+    Check("space-assets", _HERE, "free space for boot images"),
+    Check("space-store", _HERE, "free space in /nix/store on this host"),
+    Check("journal", _HERE, "the engine's journal"),
+    Check("log-sources", _HERE, "access to log sources"),
+    Check("log-recent", _HERE, "activity of log sources"),
 )
 
 SPEED_CHECKS: Final = (
-    Check("speed-latency", _CLUSTER, "the latency between nodes is below 5 ms"),
-    Check("speed-bandwidth", _CLUSTER, "the bandwidth between nodes is that of 1 Gbit/s or more"),
-    Check("speed-writes", _CLUSTER, "every raft group takes 1000 writes in 10 s, and answers a read in 100 ms"),
+    Check("speed-latency", _CLUSTER, "latency between nodes (should be below 5 ms)"),
+    Check("speed-bandwidth", _CLUSTER, "bandwidth between nodes (should be at least 1 Gbit/s)"),
+    Check("speed-writes", _CLUSTER, "raft speed (should take 1000 writes in 10 s, and a read in 100 ms)"),
 )
-ON_REQUEST: Final = (*SPEED_CHECKS, Check("notify", _HERE, "the hook `notify` takes a test message"))
+ON_REQUEST: Final = (*SPEED_CHECKS, Check("notify", _HERE, "test message to the hook `notify`"))
 """Run only when they are named, and only for operators: they load the network, write a key, or send a message."""

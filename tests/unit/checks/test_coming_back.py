@@ -3,11 +3,13 @@
 import asyncio
 import json
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from plasmatui.checks import coming_back, run
 from plasmatui.checks.coming_back import Answer, System, Verdict, judge_hang, judge_panic, summary
+from plasmatui.checks.coming_back import after_panic as check_after_panic
 from plasmatui.cli.site.online import exit_code
 from plasmatui.model.command import Completed
 from plasmatui.remote.self_restart import parse_self_restart
@@ -162,3 +164,14 @@ async def unlocking_of(monkeypatch, devices, **outputs):
 
     monkeypatch.setattr(unlocking, "ask_apart", ask_apart)
     return await ask_unlocking(None, coming_back.LUKS_LAYOUT)
+
+
+async def test_blank_machine_is_skipped_but_an_installed_one_that_is_off_is_not():
+    context = SimpleNamespace(
+        inventory=SimpleNamespace(nodes=("blank", "off", "found")),
+        installed=lambda node: node == "off",
+        runs=lambda node: node == "found",
+        each=AsyncMock(return_value={}),
+    )
+    await check_after_panic(context)
+    assert context.each.call_args.args[0] == ("off", "found")

@@ -53,7 +53,7 @@ def test_groups_with_failures_come_first_and_texts_are_clean() -> None:
     assert (
         text.index("x failed  log-recent") < text.index("+ ok      log-sources") < text.index("- skipped loader-arch")
     )
-    assert "tftp-loaders  every configured boot loader is served over TFTP, complete: 3 loaders came" in text
+    assert "tftp-loaders  boot loaders over TFTP: 3 loaders came" in text
     assert text.endswith("\n x 1 failed  + 2 ok  - 1 skipped")
 
 
