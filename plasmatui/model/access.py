@@ -95,6 +95,8 @@ def role_of_request(body: RequestBody) -> Role:
     """Return the role that a request needs. If it names an operation only by number, the engine looks up its order."""
     if isinstance(body, AskChecks) and body.loads:
         return Role.OPERATOR
+    if isinstance(body, requests.AskJournal) and (not body.service or body.previous_boot):
+        return REQUEST_ROLES[requests.AskShell]  # journals can contain secrets
     role = REQUEST_ROLES.get(type(body), Role.ADMIN)
     overrides = any(getattr(body, name, None) for name in ("override_quorum", "override", "break_lock"))
     if overrides:

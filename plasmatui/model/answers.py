@@ -296,10 +296,11 @@ class Trends(msgspec.Struct, frozen=True, tag="trends"):
 
 
 class Journal(msgspec.Struct, frozen=True, tag="journal"):
-    """Journal lines of `units`, sorted by time."""
+    """Journal lines of `units`, sorted by time. `problem`: why some or all lines are missing."""
 
     units: tuple[str, ...]
     lines: tuple[str, ...]
+    problem: str = ""
 
 
 class Shell(msgspec.Struct, frozen=True, tag="shell"):

@@ -50,6 +50,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
         source: the `Reading.source` that knows it.
         since, read: Unix seconds of the first and the last reading that showed its fault.
         only_restarts: it is a unit that restarts often, and is not known to have failed.
+        ending: how the last run of a failed unit ended, such as "exit status 1".
     """
 
     name: str
@@ -63,6 +64,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
     since: float = 0.0
     read: float = 0.0
     only_restarts: bool = False
+    ending: str = ""
 
     @property
     def short_name(self) -> str:

@@ -396,10 +396,14 @@ class CheckReplication(msgspec.Struct, frozen=True, tag="check-replication"):
 
 class AskJournal(msgspec.Struct, frozen=True, tag="journal"):
     """Read the newest journal lines of a service in the node's profile, including its first-boot unit. Reply:
-    `Journal`; Problem "unsupported" for other services, or the reason why the node cannot be reached over SSH."""
+    `Journal`; Problem "unsupported" for other services, or the reason why the node cannot be reached over SSH.
+    Without `service`, read the lines of `units`, or of all units if there are none."""
 
     node: str
-    service: str
+    service: str = ""
+    units: tuple[str, ...] = ()
+    previous_boot: bool = False
+    lines: int = 500
 
 
 class AskShell(msgspec.Struct, frozen=True, tag="shell"):

@@ -21,6 +21,7 @@ FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=jso
 
 _PROPERTIES: Final = (
     "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart,RuntimeMaxUSec,"
+    "ExecMainCode,ExecMainStatus,"
     "RestartForceExitStatus,ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic,"
     "InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic,ActiveExitTimestampMonotonic"
 )
@@ -51,7 +52,8 @@ class Unit:
     `may_request_restart`: `RestartForceExitStatus=` lets it ask for a restart, whatever `Restart=` says.
     `has_started`: its last run has become active.
     `began`: when its last run began, in seconds after the kernel's start, or 0 if that is not known.
-    `was_told_to_stop`: systemd has ended its last run, as opposed to its main process exiting first."""
+    `was_told_to_stop`: systemd has ended its last run, as opposed to its main process exiting first.
+    `ending`: how its last run has failed, such as "exit status 1"."""
 
     active: str
     sub: str = ""
@@ -65,6 +67,7 @@ class Unit:
     has_started: bool = False
     began: float = 0.0
     was_told_to_stop: bool = False
+    ending: str = ""
 
     def is_planned_end(self, result: object) -> bool:
         """systemd calls the end at `RuntimeMaxSec=` a timeout. A unit whose start times out is never active."""
@@ -203,6 +206,17 @@ def _was_told_to_stop(values: Mapping[str, str]) -> bool:
     return exited > 0 and not became_active < exited <= left_active
 
 
+def _ending(values: Mapping[str, str]) -> str:
+    """The main process has no status if an `ExecStartPre=` has failed. `ExecMainCode` is the si_code of waitid(2)."""
+    result, status = clean_line(values.get("Result", ""), 40), values.get("ExecMainStatus", "")[:3]
+    if result in ("", "success"):
+        return ""
+    if not status.isdecimal() or not int(status):
+        return f"result {result}"
+    how = f"killed by signal {status}" if values.get("ExecMainCode") in ("2", "3") else f"exit status {status}"
+    return how if result in ("exit-code", "signal") else f"{how} ({result})"
+
+
 def _began(values: Mapping[str, str]) -> float:
     """A unit also leaves the inactive state when it begins to wait for its restart. It has no main process until its
     `ExecStartPre=` has ended."""
@@ -234,6 +248,7 @@ def parse_units(output: bytes) -> Units:
             _has_started(values),
             _began(values),
             _was_told_to_stop(values),
+            _ending(values),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
     booting = state.strip() in (b"initializing", b"starting")

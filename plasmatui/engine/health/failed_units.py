@@ -124,7 +124,9 @@ class UnitHistory:
                 text = _describe(name, units, is_inherited=is_inherited)
             else:
                 text = f"{name} {_WORSE if name in worse else _NOT_KNOWN}"
-            part = Part(name, PartKind.UNIT, label=name.removesuffix(".service"), only_restarts=not has_failed)
+            ending = units.loaded[name].ending if name in units.failed and name in units.loaded else ""
+            label = name.removesuffix(".service")
+            part = Part(name, PartKind.UNIT, label=label, only_restarts=not has_failed, ending=ending)
             faults.append(PartFault(finding, part, text))
         unknown = undecided | alerted.intersection(unwell, explained)
         return Reading(UNITS, tuple(faults), frozenset(better - undecided), frozenset(unknown))

@@ -26,6 +26,7 @@ from plasmatui.engine.health.disk_faults import SMART
 from plasmatui.engine.health.disks import DiskWatch
 from plasmatui.engine.health.examiner import QUESTIONS, Examination, Examiner
 from plasmatui.engine.health.examiner import UNREADABLE_FOR as UNREADABLE_FOR  # released under this module
+from plasmatui.engine.health.journals import journal_of
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.part_faults import SENSORS
 from plasmatui.engine.health.rounds import Rounds
@@ -71,15 +72,10 @@ AT_ONCE: Final = 8
 EVALUATED_AT_ONCE: Final = 2
 """Flakes evaluated in parallel. Each evaluation takes a core and a gigabyte."""
 
-LIMIT: Final = 20.0
-"""Time limit of one command in seconds."""
-
 NODE_LIMIT: Final = 60.0
 """Time limit for the login and the first command, in seconds."""
 
 JOIN_LINES: Final = 200
-JOURNAL_LINES: Final = 500
-JOURNAL_BYTES: Final = 512 * 1024
 FAILED_SHOWN: Final = 8
 _ROOMS: Final = (
     "plasmatui.remote.hosts",
@@ -299,23 +295,7 @@ class SystemLooks:
 
     async def _journal_of(self, _: Session, __: int, body: wire.AskJournal) -> wire.ReplyBody:
         await self._import_rooms()
-        from plasmatui.cluster.join import UNITS
-
-        services = self._services_of(body.node)
-        if body.service not in services:
-            known = ", ".join(services) or "none"
-            raise ProblemError("unsupported", f"{body.node} runs no service {body.service!r}; its services: {known}")
-        known_service = self._inventory().services.get(body.service)
-        own = known_service.unit_name if known_service is not None else f"{body.service}.service"
-        units = (own, *((UNITS[body.service],) if body.service in UNITS else ()))
-        argv = ("journalctl", "--output=short-iso", f"--lines={JOURNAL_LINES}", "--no-pager",
-                *(f"--unit={unit}" for unit in units))  # fmt: skip
-        try:
-            ran = await self._hosts().system(body.node).run(argv, limit=LIMIT, most=JOURNAL_BYTES)
-        except CommandError as error:
-            raise ProblemError(error.id, clean_line(error.message)) from error
-        lines = ran.out.decode(errors="replace").splitlines()
-        return wire.Journal(units, tuple(clean_line(line, 1000) for line in lines))
+        return await journal_of(body, self._inventory(), self._hosts())
 
     def _services_of(self, node: str) -> tuple[str, ...]:
         inventory = self._inventory()

@@ -23,4 +23,5 @@ def units_down(units: Units, inventory: Inventory, node: str) -> UnitsDown:
         stopped=tuple(name for name, unit in own.items() if unit.is_stopped),
         crashing=tuple(name for name, unit in own.items() if unit.crashed),
         others=tuple(name for name in others if not is_ignored(name, inventory.policy.ignore_units)),
+        endings=tuple((name, unit.ending) for name, unit in own.items() if unit.ending and unit.active == "failed"),
     )

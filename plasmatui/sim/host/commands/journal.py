@@ -25,6 +25,12 @@ async def _journalctl(call: Call) -> int:
     after = re.search(r"i=([0-9a-f]+)", options.get("after-cursor"))
     if since is None:
         return call.fail(f"Failed to parse timestamp: {options['S']}")
+    boot = call.host.journal.boot_id
+    if "--boot=-1" in call.arguments:
+        earlier = [entry.boot_id for entry in call.host.journal.entries if entry.boot_id != boot]
+        if not earlier:
+            return call.fail("No journal boot entry found for the specified boot (-1).")
+        boot = earlier[-1]
 
     def wanted(entry: JournalEntry) -> bool:
         if (units and entry.unit not in units) or entry.priority > priority or entry.wall < since:
@@ -33,7 +39,7 @@ async def _journalctl(call: Call) -> int:
             return False
         if not _matches(entry.fields(call.host.hostname), options.rest):
             return False
-        if "b" in options and entry.boot_id != call.host.journal.boot_id:
+        if "b" in options and entry.boot_id != boot:
             return False
         return after is None or entry.number > int(after[1], 16)
 
