@@ -111,7 +111,7 @@ def hazards_of(
     own_failures = [each for each in failed if each.row_of(state.name) is not None]
     found = [*_of_people(state, own_failures), *_of_storage(state), *_of_command(state, own_failures, is_silent)]
     if state.signs.outage or have_others_fallen_silent:
-        text = f"Other nodes fell silent together with {state.name}, so it may be running."
+        text = f"Other nodes became unreachable at the same time, so {state.name} may still be running."
         found.append(Hazard(HazardKind.SHARED_OUTAGE, text))
     found += _of_power(state, decides_power=decides_power)
     if work := " ".join(each.sentence() for each in blockers):
@@ -127,19 +127,19 @@ def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Ite
     is_off = state.expected in (Expected.OFF, Expected.DRAINED) and state.power.value is Power.OFF
     if state.holds_system and (is_off or state.expected is Expected.RESCUE):
         acts = {Expected.OFF: f"switched {node} off", Expected.DRAINED: f"drained {node}, and it is off"}
-        yield Hazard(HazardKind.TAKEN_OUT, f"A person has {acts.get(state.expected, f'booted {node} for a rescue')}.")
+        yield Hazard(HazardKind.TAKEN_OUT, f"Someone has {acts.get(state.expected, f'booted {node} for a rescue')}.")
     elif not accepts_login(state) and any(_leaves_drain_wanted(state, each) for each in own_failures):
-        yield Hazard(HazardKind.TAKEN_OUT, f"A person wants {node} drained, and a boot starts its services.")
+        yield Hazard(HazardKind.TAKEN_OUT, f"{node} is meant to be drained, and a boot would start its services.")
     if state.units_down.stopped and not is_cordoned(state):  # a drain stops them itself
-        text = f"Somebody may have stopped {', '.join(state.units_down.stopped)} on {node}, and a boot ends that."
+        text = f"Someone may have stopped {', '.join(state.units_down.stopped)} on {node}. A boot would undo that."
         yield Hazard(HazardKind.STOPPED_SERVICE, text)
     if not accepts_login(state):  # whatever it ran has ended, and its next boot is the staged one in any case
         return
     if state.is_staged:
-        yield Hazard(HazardKind.STAGED_SYSTEM, f"A person has staged a system for the next boot of {node}.")
+        yield Hazard(HazardKind.STAGED_SYSTEM, f"Someone has staged a system for the next boot of {node}.")
     is_left_by_us = any(each.changes_system and each.has_disturbed(node) for each in own_failures)
     if state.finding(GENERATION_DRIFT) and not is_left_by_us:
-        text = f"{node} runs another system than it boots next, so somebody may be testing one."
+        text = f"{node} is not running its default generation, so someone may be testing a change."
         yield Hazard(HazardKind.TESTED_SYSTEM, text)
 
 
@@ -172,11 +172,11 @@ def _of_storage(state: NodeState) -> Iterator[Hazard]:
 def _of_command(state: NodeState, own_failures: Sequence[FailedOperation], is_silent: bool) -> Iterator[Hazard]:
     """A node can be well and in service after its command has failed, as with `--no-drain`."""
     if state.may_write_firmware and is_silent:  # staged firmware is written in any later boot
-        text = f"{state.name} may be writing firmware after a command of `reboot --run`."
+        text = f"{state.name} may be writing firmware after a `reboot --run` command."
         yield Hazard(HazardKind.UNFINISHED_COMMAND, text, is_acute=True)
     elif any(each.has_unfinished_command(state.name) for each in own_failures):
         text = f"An earlier `reboot --run` command did not finish on {state.name}, and its work may be half done."
         yield Hazard(HazardKind.UNFINISHED_COMMAND, text)
     elif state.may_write_firmware:
-        text = f"{state.name} was not seen to be well since the command of `reboot --run`, which may still be at work."
+        text = f"{state.name} has not been healthy since its `reboot --run` command, which may still be running."
         yield Hazard(HazardKind.UNFINISHED_COMMAND, text)

@@ -8,6 +8,20 @@ from plasmatui.model.findingkind import Recipe
 from plasmatui.model.operation import Order
 
 
+class Basis(msgspec.Struct, frozen=True):
+    """The finding or the failed operation that a step responds to.
+
+    Attributes:
+        evidence: its evidence.
+        is_same_fact: the step's fact says no more than its headline.
+    """
+
+    evidence: tuple[str, ...] = ()
+    finding: str = ""
+    operation: int = 0
+    is_same_fact: bool = True
+
+
 class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
     """Run a command.
 
@@ -28,6 +42,7 @@ class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
     node_set: str = ""
     order: Order | None = None
     retry_of: int = 0
+    basis: Basis = Basis()
 
     @property
     def line(self) -> str:
@@ -58,8 +73,11 @@ class ByHand(msgspec.Struct, frozen=True, tag="by-hand", tag_field="kind"):
     """A person must look or act.
 
     Attributes:
-        what: one or two sentences. parts: the names of the parts to repair or replace.
+        what: what to do, if there is more to say than the recipe. parts: the names of the parts to repair or replace.
         then: the command to run afterwards, if the node does not come back by itself.
+        fact: what is wrong, in whole sentences.
+        notes: further observations that a person needs in order to decide.
+        hazards: the warnings that the plan of `then` shows as well.
     """
 
     what: str
@@ -67,6 +85,10 @@ class ByHand(msgspec.Struct, frozen=True, tag="by-hand", tag_field="kind"):
     nodes: tuple[str, ...] = ()
     parts: tuple[str, ...] = ()
     then: Run | None = None
+    fact: str = ""
+    basis: Basis = Basis()
+    notes: tuple[str, ...] = ()
+    hazards: tuple[str, ...] = ()
 
 
 NextStep = Run | Wait | ByHand

@@ -6,9 +6,18 @@ from enum import StrEnum
 from typing import Final
 
 from plasmatui.model.diagnosis import Cause
-from plasmatui.model.evidence import OF_LOST_STORAGE
+from plasmatui.model.evidence import OF_LOST_STORAGE, OF_SERVICES
 from plasmatui.model.findingkind import Recipe
-from plasmatui.model.health import DISK_FULL, GENERATION_DRIFT, KEEPS_RESTARTING, UNIT_FAILED
+from plasmatui.model.health import (
+    DISK_FULL,
+    GENERATION_DRIFT,
+    IN_INSTALLER,
+    KEEPS_RESTARTING,
+    LOGIN_LOST,
+    NODE_DOWN,
+    POWER_LOST,
+    UNIT_FAILED,
+)
 from plasmatui.model.operation import (
     BootOrder,
     CertsRotateOrder,
@@ -19,6 +28,7 @@ from plasmatui.model.operation import (
     RollbackOrder,
     UndrainOrder,
 )
+from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import PowerAction
 
 DOWN: Final = Recipe("repair", "Bring back a node that is down")
@@ -81,6 +91,7 @@ class Treatment:
         doubts: ignored, and kept for programs of version 0.10.0. See `hazards.py`.
         is_seen_at_once: no later reading of the node changes the cause, so its step does not wait for one.
         is_beside_repairs: `recover` does nothing about it, and goes on to the node's next cause.
+        same_fact_as: the findings whose headline already states `fact`.
     """
 
     fact: str
@@ -94,80 +105,93 @@ class Treatment:
     needs_bmc: bool = False
     is_seen_at_once: bool = False
     is_beside_repairs: bool = False
+    same_fact_as: tuple[str, ...] = ()
 
 
-_ASK: Final = "Ask whether somebody works on it."
+_ASK: Final = "Check that nobody is working on it."
+_ON_PURPOSE: Final = "Before you power it on, rule out a UPS shutdown, fencing, and maintenance by a colleague."
+_FIX_UNIT: Final = "Fix the cause before you start the unit again."
 _FOR_SERVICES: Final = (Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK)
-_LOCKED: Final = "NODE waits for the passphrase of its disk."
-_IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows that it hangs."
+_LOCKED: Final = "NODE is waiting for its disk passphrase."
+_IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows that it has hung."
 
 TREATMENTS: Final = {
     Cause.RESCUE: Treatment("NODE was booted for a rescue.", "Finish the rescue.", RESCUE, BOOT_DISK, needs_bmc=True),
     Cause.FIRMWARE_UPDATE: Treatment(
-        "NODE has not come back since the command of `reboot --run`, and may be writing firmware.",
-        "A power cut can then destroy its board. Look at its console and its BMC before you switch its power.",
+        "NODE has not come back since its `reboot --run` command, and may be writing firmware.",
+        "Check its console and BMC before any power action, because interrupting a flash can brick the board.",
         AFTER_COMMAND,
     ),
-    Cause.SHUT_DOWN: Treatment("NODE was shut down cleanly.", _ASK, DOWN, POWER_ON, repairs=(Repair.POWER_ON,)),
-    Cause.FIRMWARE_SETUP: Treatment("NODE shows its firmware's set-up.", _ASK, DOWN, BOOT_DISK, needs_bmc=True),
+    Cause.SHUT_DOWN: Treatment("NODE was shut down cleanly.", _ON_PURPOSE, DOWN, POWER_ON, repairs=(Repair.POWER_ON,)),
+    Cause.FIRMWARE_SETUP: Treatment("NODE is in its firmware setup.", _ASK, DOWN, BOOT_DISK, needs_bmc=True),
     Cause.CONSOLE_IN_USE: Treatment(
         "Someone is typing on the console of NODE.", "Unless that is you, let them finish.", CONSOLE, RECOVER
     ),
     Cause.INSTALLER: Treatment(
-        "NODE runs an installer instead of the system on its disk.",
-        f"{_ASK} If not, check that its disk is there.",
+        "NODE is running an installer instead of the system on its disk.",
+        "Check that nobody is working on it, and that its system disk is present.",
         INSTALLER,
         RECOVER,
         repairs=(Repair.REBOOT,),  # from its disk, since a person may have repaired that
+        same_fact_as=(IN_INSTALLER,),
         needs_bmc=True,
     ),
     Cause.POSSIBLE_RESCUE: Treatment("NODE has booted an installer.", _ASK, INSTALLER, BOOT_DISK, needs_bmc=True),
     Cause.HOSTERS_RESCUE: Treatment(
-        "NODE shows another host key, as its hoster's rescue system does.",
-        "Check in the hoster's panel that it is that system.",
+        "NODE has a different host key, so it may be in its provider's rescue system.",
+        "Confirm that in the provider's control panel.",
         AT_HOSTER,
         RECOVER,
         repairs=(Repair.LAST_GOOD,),
     ),
     Cause.PASSPHRASE: Treatment(_LOCKED, "Enter it on its console.", UNLOCK, RECOVER, True, (Repair.UNLOCK,)),
-    Cause.PASSPHRASE_NOT_STORED: Treatment(_LOCKED, "The site has not stored it, so enter it on its console.", UNLOCK),
+    Cause.PASSPHRASE_NOT_STORED: Treatment(
+        _LOCKED, "No passphrase is stored for it, so enter it on its console.", UNLOCK
+    ),
     Cause.SHARED_OUTAGE: Treatment(
-        "NODE fell silent together with other nodes.", f"Check the switch and the power feed. {_IF_DEAD}", TOGETHER
+        "NODE became unreachable at the same time as other nodes.",
+        f"Check the switch and the power feed. {_IF_DEAD}",
+        TOGETHER,
     ),
     Cause.DOWN_AT_HOSTER: Treatment(
-        "SSH does not let us in on NODE.",
-        "If it is down, reset it at its hoster. If that does not help, start its rescue system.",
+        "SSH login to NODE fails.",
+        "If it is down, reset it in the provider's control panel. If that does not help, boot the rescue system.",
         AT_HOSTER,
         RECOVER,
     ),
     Cause.BOOT_WITHOUT_BMC: Treatment(
-        "NODE does not boot, and no BMC can restart it.", "Restart it at the machine.", OLDER_GENERATION
+        "NODE does not boot, and no BMC can restart it.", "Restart it by hand.", OLDER_GENERATION
     ),
     Cause.OUT_OF_REACH: Treatment(
-        "Neither NODE nor a BMC answers.", "Check its power cords and its switch, and look at the machine.", DOWN
+        "Neither NODE nor a BMC responds.",
+        "Check its power cords and its switch port.",
+        DOWN,
+        same_fact_as=(NODE_DOWN,),
     ),
     Cause.POWER: Treatment(
         "NODE is off.",
-        f"{_ASK} Read its event log before you switch it on.",
+        _ON_PURPOSE,
         DOWN,
         POWER_ON,
         repairs=(Repair.POWER_ON,),
         is_seen_at_once=True,
+        same_fact_as=(POWER_LOST,),
     ),
     Cause.MAINS_LOST: Treatment(
-        "NODE is off, because it has lost its mains power.",
-        "Check its power supplies and its event log.",
+        "NODE is off because it lost its mains power.",
+        "Check its power supplies and their feeds.",
         DOWN,
         POWER_ON,
         is_clear=True,
         repairs=(Repair.POWER_ON,),
         is_seen_at_once=True,
+        same_fact_as=(POWER_LOST,),
     ),
-    Cause.CRASHES: Treatment("NODE restarts again and again.", findings=(KEEPS_RESTARTING,), is_beside_repairs=True),
-    Cause.BOOTING: Treatment("NODE is booting.", "Look at its console.", DOWN, repairs=(Repair.REBOOT,)),
+    Cause.CRASHES: Treatment("NODE keeps restarting.", findings=(KEEPS_RESTARTING,), is_beside_repairs=True),
+    Cause.BOOTING: Treatment("NODE is booting.", "Check its console.", DOWN, repairs=(Repair.REBOOT,)),
     Cause.LOCK_UP: Treatment(
         "The console of NODE keeps reporting that its kernel is locked up.",
-        "Look at its console and its event log.",
+        "Check its console for the driver or device that is stuck.",
         DOWN,
         RECOVER,
         is_clear=True,
@@ -175,14 +199,14 @@ TREATMENTS: Final = {
         is_seen_at_once=True,
     ),
     Cause.BUSY: Treatment(
-        "NODE accepts no login, but its console is still printing.",
+        "SSH login to NODE fails, but its console is still printing.",
         "Let a file system check or a crash dump finish. Power-cycle it only if it keeps repeating an error.",
         DOWN,
         POWER_CYCLE,
     ),
     Cause.BOOT_STALLED: Treatment(
-        "The boot of NODE does not go on.",
-        "Look at its console and its disks, since it may only be slow.",
+        "The boot of NODE has stalled.",
+        "Check its console and its disks first, because it may just be slow.",
         NO_BOOT,
         RECOVER,
         repairs=(Repair.REBOOT, Repair.LAST_GOOD),
@@ -190,90 +214,94 @@ TREATMENTS: Final = {
     ),
     Cause.BOOT: Treatment(
         "The boot of NODE has stopped.",
-        "Look at its console and its disks.",
+        "Check its console and its disks.",
         RESCUE,
         RECOVER,
         is_clear=True,
         repairs=(Repair.REBOOT, Repair.LAST_GOOD),  # the cause may have passed, and then it keeps its newest system
         is_seen_at_once=True,
     ),
-    Cause.NEVER_SEEN: Treatment("Nothing of NODE has ever answered.", "Look at its console.", DOWN),
+    Cause.NEVER_SEEN: Treatment("NODE has never responded.", "Check its console.", DOWN),
     Cause.SILENT: Treatment(
-        "NODE does not answer.",
-        "It may hang, but it may also have lost its network, or be writing firmware or a crash dump. Look at its "
-        f"console and its network cable. {_IF_DEAD}",
+        "NODE is not responding.",
+        f"Check its network link, and that it is not writing firmware or a crash dump. {_IF_DEAD}",
         DOWN,
         RECOVER,
         repairs=(Repair.REBOOT,),
+        same_fact_as=(NODE_DOWN, LOGIN_LOST),
     ),
     Cause.BROKEN_DEFAULT: Treatment(
         "The default generation of NODE does not boot.", "Roll it back.", RESCUE, RECOVER, True, (Repair.LAST_GOOD,)
     ),
     Cause.LOST_STORAGE: Treatment(
-        "NODE has lost a file system, array or pool.", "Start nothing until that is back.", findings=OF_LOST_STORAGE
+        "NODE has lost a file system, array or pool.",
+        "Restore it before you start any service.",
+        findings=OF_LOST_STORAGE,
     ),
     Cause.FULL_DISK: Treatment(
-        "A file system of NODE is full.", "Free some space.", repairs=(Repair.RESTART,), findings=(DISK_FULL,)
+        "A file system on NODE is full.", "Free some space.", repairs=(Repair.RESTART,), findings=(DISK_FULL,)
     ),
     Cause.LOGIN: Treatment(
-        "NODE runs, but SSH does not let us in.", "Check its network, and log in on its console.", CONSOLE
+        "NODE is up, but SSH login fails.", "Log in on its console, and check its network and sshd.", CONSOLE
     ),
     Cause.REMOVED_FROM_RAFT: Treatment(
-        "The raft group of NODE has removed it.",
-        "It can only join again without its data.",
+        "NODE was removed from its raft group.",
+        "Replace it, because it cannot rejoin with its old data.",
         REPLACE,
         repairs=(Repair.RESTART,),
     ),
     Cause.OTHER_VOTERS: Treatment(
-        "NODE runs, and its raft group has no majority.",
+        "NODE is up, but its raft group has lost quorum.",
         "Bring the other voters back.",
         DOWN,
         repairs=(Repair.RESTART,),
     ),
     Cause.UNFINISHED_DRAIN: Treatment(
         "The drain of NODE has not finished, and may have stopped its services.",
-        "Ask whether it is still needed.",
+        "Check whether the drain is still needed.",
         AFTER_FAILURE,
         UNDRAIN,
     ),
     Cause.CORDON: Treatment(
         "An operation has left NODE out of service.",
-        "Remove the cause.",
+        "Fix the cause.",
         AFTER_FAILURE,
         UNDRAIN,
         is_clear=True,
         is_beside_repairs=True,
     ),
     Cause.SERVICE: Treatment(
-        "A service of NODE fails its health check.",
-        "It may be starting, or lack something that it needs, such as its database. Read the journal of its unit.",
+        "A service on NODE is failing its health check.",
+        "Check whether it is still starting, or is waiting for a dependency such as its database.",
         FAILED_CHECK,
         RECOVER,
         repairs=_FOR_SERVICES,
+        same_fact_as=OF_SERVICES,
     ),
     Cause.SERVICE_STOPPED: Treatment(
-        "The unit of a service of NODE is stopped, and did not crash.",
+        "A service on NODE was stopped, and did not crash.",
         _ASK,
         STOPPED_SERVICE,
         START_UNITS,
         repairs=_FOR_SERVICES,
     ),
     Cause.SERVICE_FAILED: Treatment(
-        "The unit of a service of NODE has failed.",
-        "Read its journal.",
+        "A service unit on NODE has failed.",
+        _FIX_UNIT,
         FAILED_UNIT,
         START_UNITS,
         is_clear=True,
         repairs=_FOR_SERVICES,
+        same_fact_as=(UNIT_FAILED,),
     ),
     Cause.WORKLOAD: Treatment(
-        "NODE runs, but its cluster says that it does not work.",
-        "Ask the cluster why, and read the journal of its daemon.",
+        "NODE is up, but its cluster reports it as not ready.",
+        "Check the cluster's daemon on the node.",
         FAILED_CHECK,
         repairs=(Repair.RESTART,),
     ),
     Cause.UNIT: Treatment(
-        "A unit of NODE has failed.",
+        "A unit on NODE has failed.",
         "Its services work, so it is not rebooted for that.",
         command=START_UNITS,
         repairs=(Repair.RESTART,),
@@ -290,6 +318,47 @@ PROVEN_SYSTEM_FAILS: Final = replace(
     is_clear=False,
 )
 """The treatment of `Cause.BOOT` if the generation that fails to boot has worked before."""
+
+BEFORE_POWER_ON: Final = {
+    OffReason.HEAT: "Check its fans and airflow before you power it on.",
+    OffReason.POWER_FAULT: "Check its power supplies and cabling before you power it on.",
+    OffReason.OPEN_LID: "Make sure that nobody is working inside it, and close the lid.",
+    OffReason.COMMAND: "Before you power it on, rule out fencing by its cluster, and maintenance by a colleague.",
+    OffReason.BUTTON: _ASK,
+    OffReason.WATCHDOG: "Check its console history for the cause of the hang.",
+}
+"""What to do for `Cause.POWER` if the BMC gives one of these reasons."""
+
+ACTIONS: Final = {
+    NODE_DOWN: "Check its power cords and its switch port.",
+    POWER_LOST: _ON_PURPOSE,
+    LOGIN_LOST: "Log in on its console, and check its network and sshd.",
+    IN_INSTALLER: "Check its boot order, and that its system disk is present.",
+    "restarted": "If it happens again, check its kernel, memory and power.",
+    KEEPS_RESTARTING: "If this began with an update, suspect the kernel. Otherwise check power, cooling and memory.",
+    "bmc-unreachable": "Check the BMC's network link and address.",
+    "part-failed": "Check the part and its cables, and replace it if the fault remains.",
+    "hardware-warning": "Check its drives and memory modules.",
+    "source-unreadable": "Check for a dead disk if a program hangs, or restart the BMC if sensors are unreadable.",
+    DISK_FULL: "Free some space.",
+    "file-system-failed": "Copy its data elsewhere before any reboot, then check the file system.",
+    "disk-failing": "Back up any data that is not mirrored, then replace the disk.",
+    "disk-warning": "Check your backups, and order a spare disk.",
+    "mirror-degraded": "Replace the failed disk, unless the array is already rebuilding.",
+    "storage-missing": "Stop the services that use it, so that they do not write to the root disk. Then restore it.",
+    "storage-not-mounted": "Unlock or connect the disk, and mount it.",
+    UNIT_FAILED: _FIX_UNIT,
+    "unit-warning": _FIX_UNIT,
+    "service-silent": "Check that the service is running, and that no firewall blocks its port.",
+    "service-unhealthy": "Check the service and its dependencies.",
+    "services-not-seen": "Check its address and its firewall.",
+    "certificate-ends-soon": "Renew the certificate.",
+    GENERATION_DRIFT: "Decide which generation to keep. Someone may be testing this one.",
+    "resources-low": "Reduce its load, or free memory or disk space.",
+    "peer-unreachable": "Check the firewalls and routes of both nodes.",
+}
+"""What to do about a finding that has no diagnosis, by its id. For these findings, the catalogue's definition and
+remedy are shown only on request."""
 
 REMEDIES: Final[Mapping[str, Order]] = {
     "certificate-ends-soon": CertsRotateOrder(),

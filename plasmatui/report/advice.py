@@ -8,6 +8,7 @@ from typing import Any
 from plasmatui import units
 from plasmatui.base.pages import help_command
 from plasmatui.model.next_step import NextStep, Run, Wait
+from plasmatui.report.fault_text import with_evidence
 
 
 def command_of(step: Run) -> str:
@@ -17,13 +18,15 @@ def command_of(step: Run) -> str:
 def step_text(step: NextStep) -> str:
     """Return a step in whole sentences. Its commands can be pasted."""
     if isinstance(step, Run):
-        return f"{step.why} Run `{command_of(step)}`.".lstrip()
+        return f"{with_evidence(step.why, step.basis.evidence)} Run `{command_of(step)}`.".lstrip()
     if isinstance(step, Wait):
         if step.operation:
-            return f"{step.why} Wait for its end: `plasmatui ops follow {step.operation}`."
-        return f"{step.why} Wait, at most until {units.moment(step.until)}."
+            return f"{step.why} Wait for it to finish: `plasmatui ops follow {step.operation}`."
+        return f"{step.why} Wait until {units.moment(step.until)} at the latest."
     then = f" Then run `{command_of(step.then)}`." if step.then is not None else ""
-    return f"{step.what} See `{help_command(step.recipe.page, step.recipe.heading)}`.{then}"
+    recipe = f"See `{help_command(step.recipe.page, step.recipe.heading)}`."
+    sentences = (with_evidence(step.fact, step.basis.evidence), *step.notes, step.what, *step.hazards, recipe)
+    return " ".join(filter(None, sentences)) + then
 
 
 def step_json(step: NextStep | None, complete: Callable[[str], str] = str) -> dict[str, Any] | None:

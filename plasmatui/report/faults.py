@@ -2,25 +2,29 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import Final
+
+from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.model.health import (
     DISK_FAILING,
     DISK_FULL,
+    IN_INSTALLER,
+    KEEPS_RESTARTING,
     LOGIN_LOST,
     MIRROR_DEGRADED,
     NODE_DOWN,
     PART_SILENCED,
     POWER_LOST,
+    RESTARTED,
     STORAGE_MISSING,
-    kind_of,
 )
-from plasmatui.model.judgement import FRESH, Fault, judge
+from plasmatui.model.judgement import FRESH, Fault, boot_fault, judge
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import Part, PartKind, Verdict
+from plasmatui.model.why_off import OffReason
 from plasmatui.report.conditions import OF_VERDICT, colour_of, sign_of
 from plasmatui.report.finding import SHOWN, TO_FIX, gist, page_line
 from plasmatui.report.glyphs import SEVERITY, Glyphs
@@ -30,6 +34,13 @@ from plasmatui.text import clean_line
 _OF_SERVICES: Final = {"service-unhealthy": "unhealthy", "service-silent": "silent"}
 """Findings whose subjects are services."""
 _OF_PARTS: Final = {DISK_FULL: "full", DISK_FAILING: "failing", STORAGE_MISSING: "missing", PART_SILENCED: "silenced"}
+_WHY_OFF: Final = {
+    OffReason.HEAT: "overheated",
+    OffReason.POWER_FAULT: "power fault",
+    OffReason.OPEN_LID: "off, lid open",
+    OffReason.MAINS: "AC lost",
+}
+"""The most dangerous reason comes first."""
 _SPELLED: Final = {
     word.lower(): word for word in ("BMC", "DHCP", "HTTP", "iPXE", "MAC", "NIC", "NixOS", "SOL", "SSH", "TFTP", "TLS")
 }
@@ -43,20 +54,41 @@ def words_of(finding: str) -> str:
 
 
 def faults_to_show(state: NodeState) -> list[Fault]:
-    """Return a node's faults, the worst first. A machine that is down has that one fault, and not another for each
-    thing of it that is silent."""
+    """Return a node's faults, the worst first, without those that only follow from another one."""
     judgement = judge(state)
+    stopped = None if state.bmc.finding or state.may_go_on_to_disk else boot_fault(state)
+    effects = _effects(state, is_down=judgement.verdict is Verdict.DOWN, has_stopped=stopped is not None)
+    faults = [fault for fault in judgement.faults if fault.finding.id not in effects]
+    if stopped is not None and stopped in faults and faults[0].verdict is not judgement.verdict:
+        # It stands for the outage that it has caused.
+        faults.remove(stopped)
+        faults.insert(0, replace(stopped, verdict=judgement.verdict))
     if judgement.verdict is not Verdict.DOWN and state.finding("service-silent"):
         # A silent voter is the cause of a lost majority, and must not look like the one that still runs.
-        return sorted(judgement.faults, key=lambda fault: fault.finding.id == "quorum-lost")
-    if judgement.verdict is not Verdict.DOWN:
-        return list(judgement.faults)
-    implied = {"service-silent"}
-    if state.finding(NODE_DOWN) or state.finding(POWER_LOST):
-        implied.add(LOGIN_LOST)
+        faults.sort(key=lambda fault: fault.finding.id == "quorum-lost")
+    return _without_units_of_services(state, faults)
+
+
+def _effects(state: NodeState, *, is_down: bool, has_stopped: bool) -> set[str]:
+    """Return the ids of the findings that another fault of the node explains."""
+    effects: set[str] = set()
+    if is_down or state.finding(KEEPS_RESTARTING):
+        effects |= {"service-silent", RESTARTED}
+    if has_stopped or any(map(state.finding, (NODE_DOWN, POWER_LOST, IN_INSTALLER))):
+        effects |= {LOGIN_LOST, RESTARTED, *_OF_SERVICES}
+    if has_stopped:
+        effects.add(NODE_DOWN)
     if state.finding(NODE_DOWN) and state.bmc.finding == "bmc-unreachable":
-        implied |= {state.bmc.finding, state.console.finding}
-    return [fault for fault in judgement.faults if fault.finding.id not in implied]
+        effects |= {state.bmc.finding, state.console.finding}
+    return effects
+
+
+def _without_units_of_services(state: NodeState, faults: list[Fault]) -> list[Fault]:
+    """A service that is down and its failed unit are one fault, even if the unit was noticed first."""
+    if not any(each.finding.id in _OF_SERVICES and each.verdict is Verdict.FAILED for each in faults):
+        return faults
+    names = state.units_down.of_services
+    return [each for each in faults if not (each.part and each.part.kind is PartKind.UNIT and each.part.name in names)]
 
 
 def remarks_of(state: NodeState) -> list[Finding]:
@@ -100,6 +132,9 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
     finding = faults[0].finding
     if finding.id == NODE_DOWN:
         return "down"
+    if finding.id == POWER_LOST:
+        reasons = state.why_off.reasons if state.why_off is not None else ()
+        return next((words for reason, words in _WHY_OFF.items() if reason in reasons), "powered off")
     if _named_part(faults[0]) is not None:
         part, *others = _parts_of(faults)
         name = part.short_name if len(part.short_name) <= _LONGEST_NAME else words_of(part.kind)
@@ -131,33 +166,6 @@ def _service_words(state: NodeState, finding: Finding) -> str:
     if facts is not None and facts.ready is False:
         return f"{service} not ready"
     return f"{service} {how}"
-
-
-def own_detail(fault: Fault) -> str:
-    """Return what `fault_words` leaves out of this very fault, "" if there is only the definition of its kind."""
-    finding, part = fault.finding, fault.part
-    if part is not None:
-        reading = "" if part.kind is PartKind.UNIT else "; ".join(fault.evidence)
-        if serials_of((fault,)):  # the fact has named the part, and its model or path would push the reading out
-            reading = re.sub(rf" \([^()]*{re.escape(part.serial)}[^()]*\)", "", reading)
-        subject, _, rest = reading.partition(": ")
-        return rest if rest and subject.startswith((part.name, part.short_name)) else reading
-    kind = kind_of(finding.id)
-    if kind is None or kind.cause != finding.cause:
-        return finding.cause
-    if not fault.evidence or fault.verdict is Verdict.DOWN:
-        return ""
-    return gist(fault.evidence[0])[1] if fault.verdict is Verdict.FAILED else fault.evidence[0]
-
-
-def fault_detail(fault: Fault, now: float) -> str:
-    """Return one line about a fault. It begins with a serial number, because its end may be cut off."""
-    if fault.read is not None:
-        serial = serials_of((fault,))
-        return f"{serial}: {fault.describe(now)}" if serial else fault.describe(now)
-    if fault.finding.id in _OF_SERVICES and fault.finding.evidence:
-        return "; ".join(fault.finding.evidence)
-    return fault.finding.cause
 
 
 def headlines(glyph: Glyphs, state: NodeState, faults: Sequence[Fault], now: float) -> list[TextLine]:

@@ -7,7 +7,8 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.next_step import NextStep, Run, Wait
+from plasmatui.model.messages import group_messages
+from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 
 
 def merged(steps: Iterable[NextStep | None]) -> list[NextStep]:
@@ -15,18 +16,18 @@ def merged(steps: Iterable[NextStep | None]) -> list[NextStep]:
     alike: dict[object, list[NextStep]] = {}
     for step in steps:
         if step is not None:
-            alike.setdefault(_without_nodes(step), []).append(step)
+            alike.setdefault(without_nodes(step), []).append(step)
     return list(dict.fromkeys(_for_all(same) for same in alike.values()))
 
 
-def _without_nodes(step: NextStep) -> NextStep:
+def without_nodes(step: NextStep) -> NextStep:
     """Return what a step has in common with the same step for another node."""
     if isinstance(step, Run):
         return Run(step.name, options=step.options)
     if isinstance(step, Wait) or len(step.nodes) != 1:
         return step
     then = None if step.then is None else Run(step.then.name, options=step.then.options)
-    return replace(step, what=step.what.replace(step.nodes[0], "NODE"), nodes=(), then=then)
+    return replace(_renamed(step, "NODE"), nodes=(), then=then, basis=replace(step.basis, evidence=()))
 
 
 def _for_all(same: Sequence[NextStep]) -> NextStep:
@@ -37,8 +38,26 @@ def _for_all(same: Sequence[NextStep]) -> NextStep:
     if isinstance(first, Run):
         return _on_all(first, nodes)
     then = None if first.then is None else _on_all(first.then, nodes)
-    return replace(first, what=first.what.replace(first.nodes[0], fold(nodes)), nodes=nodes, then=then)
+    basis = replace(first.basis, evidence=_evidence_of_all([step for step in same if isinstance(step, ByHand)]))
+    return replace(_renamed(first, fold(nodes)), nodes=nodes, then=then, basis=basis)
+
+
+def _renamed(step: ByHand, name: str) -> ByHand:
+    def rename(text: str) -> str:
+        return text.replace(step.nodes[0], name)
+
+    notes, hazards = tuple(map(rename, step.notes)), tuple(map(rename, step.hazards))
+    return replace(step, fact=rename(step.fact), what=rename(step.what), notes=notes, hazards=hazards)
+
+
+def _evidence_of_all(steps: Sequence[ByHand]) -> tuple[str, ...]:
+    """A line that only some of the nodes have begins with their names."""
+    lines = dict.fromkeys((step.nodes[0], line) for step in steps for line in step.basis.evidence)
+    groups = group_messages(lines)
+    return tuple(each.text if len(each.nodes) == len(steps) else f"{fold(each.nodes)}: {each.text}" for each in groups)
 
 
 def _on_all(step: Run, nodes: tuple[str, ...]) -> Run:
-    return replace(step, nodes=nodes, why="", node_set=fold(nodes)) if step.nodes and not step.retry_of else step
+    if not step.nodes or step.retry_of:
+        return step
+    return replace(step, nodes=nodes, why="", node_set=fold(nodes), basis=Basis())

@@ -10,15 +10,16 @@ from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.health import kind_of
 from plasmatui.model.judgement import Fault
 from plasmatui.model.messages import group_messages
-from plasmatui.model.next_step import NextStep
+from plasmatui.model.next_step import ByHand, NextStep
 from plasmatui.model.node import NodeState
 from plasmatui.report.advice import step_text
-from plasmatui.report.faults import fault_words, serials_of
+from plasmatui.report.fault_text import below_fault, fault_text, fix_of
 from plasmatui.report.next_steps import Situation, merged
 from plasmatui.report.problems import urgency
 from plasmatui.text import clean_line
@@ -75,33 +76,38 @@ def problem_lines(faults: Mapping[Subject, Fault], now: float, situation: Situat
         title = f"operation {operation} {id_}" if operation else id_
         yield ""
         yield f"PROBLEM {nodes or 'cluster'}: {title}"
-        yield from _facts({subject: faults[subject] for subject in subjects})
-        lines = dict.fromkeys((each.node, line) for each in subjects for line in _evidence(faults[each], now))
-        groups = group_messages(lines, addresses=True)
-        for group in groups[:MAX_EVIDENCE]:
-            yield f"  {fold(group.nodes)}: {group.text}"
-        if len(groups) > MAX_EVIDENCE:
-            yield f"  And {len(groups) - MAX_EVIDENCE} more."
-        yield f"  {remedy.replace('NODE', nodes)}"
-        if situation is not None:
-            yield from (f"  Next: {step_text(step)}" for step in _next_steps(subjects, situation)[:MAX_STEPS])
+        own = {subject: faults[subject] for subject in subjects}
+        if operation:
+            yield f"  {own[subjects[0]].finding.cause}"
+            yield from _by_nodes((each.node, line) for each, fault in own.items() for line in fault.evidence)
+        else:
+            yield from _facts_and_evidence(own, situation.states if situation is not None else {}, now)
+        steps = _next_steps(subjects, situation)[:MAX_STEPS] if situation is not None else []
+        if not steps or fix_of(own[subjects[0]].finding):
+            yield f"  {remedy.replace('NODE', nodes)}"
+        for step in steps:
+            rest = below_fault(step, (id_,), (operation,))
+            if isinstance(rest, ByHand) and not rest.fact and fold(rest.nodes) != nodes:
+                rest = replace(rest, fact=f"{fold(rest.nodes)}:")
+            yield f"  Next: {step_text(rest)}"
         yield f"  More: `plasmatui ops show {operation}`" if operation else f"  More: `plasmatui explain {id_}`"
 
 
-def _facts(faults: Mapping[Subject, Fault]) -> Iterator[str]:
-    """Yield what is wrong in the words of the screen's list, and a cause that is more than a definition."""
-    subject, first = next(iter(faults.items()))
-    if not subject.operation:
-        by_node: dict[str, list[Fault]] = {}
-        for each, fault in faults.items():
-            by_node.setdefault(each.node, []).append(fault)
-        facts = (
-            (node, f"{fault_words(NodeState(node), own)} {serials_of(own)}".rstrip()) for node, own in by_node.items()
-        )
-        yield from (f"  {fold(group.nodes)}: {group.text}" for group in group_messages(facts)[:MAX_EVIDENCE])
-    kind = kind_of(first.finding.id)
-    if subject.operation or kind is None or kind.cause != first.finding.cause:
-        yield f"  {first.finding.cause}"
+def _facts_and_evidence(faults: Mapping[Subject, Fault], states: Mapping[str, NodeState], now: float) -> Iterator[str]:
+    by_node: dict[str, list[Fault]] = {}
+    for subject, fault in faults.items():
+        by_node.setdefault(subject.node, []).append(fault)
+    texts = {node: fault_text(states.get(node) or NodeState(node), own, now) for node, own in by_node.items()}
+    yield from _by_nodes((node, text.cause or text.fact) for node, text in texts.items())
+    yield from _by_nodes((node, line) for node, text in texts.items() for line in text.evidence)
+
+
+def _by_nodes(lines: Iterable[tuple[str, str]]) -> Iterator[str]:
+    groups = group_messages(dict.fromkeys(lines), addresses=True)
+    for group in groups[:MAX_EVIDENCE]:
+        yield f"  {fold(group.nodes)}: {group.text}"
+    if len(groups) > MAX_EVIDENCE:
+        yield f"  And {len(groups) - MAX_EVIDENCE} more."
 
 
 def _next_steps(subjects: list[Subject], situation: Situation) -> list[NextStep]:
@@ -109,10 +115,6 @@ def _next_steps(subjects: list[Subject], situation: Situation) -> list[NextStep]
         return merged((situation.step_after(subjects[0].operation),))
     nodes = dict.fromkeys(subject.node for subject in subjects)
     return merged(situation.next_step(node, subjects[0].id) for node in nodes)
-
-
-def _evidence(fault: Fault, now: float) -> tuple[str, ...]:
-    return fault.evidence if fault.part is None else (fault.describe(now),)
 
 
 def ending_lines(endings: Mapping[Subject, Ending], restarts: Mapping[Subject, Fault]) -> Iterator[str]:

@@ -27,7 +27,7 @@ from plasmatui.model.evidence import (
 from plasmatui.model.expected import Expected
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
-from plasmatui.model.hazards import Hazard, hazards_of
+from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
 from plasmatui.model.health import (
     GENERATION_DRIFT,
     GroupState,
@@ -209,7 +209,7 @@ class Situation:
         if cause is not None and TREATMENTS[cause].is_seen_at_once:
             is_unasked = cause is Cause.POWER and state.why_off is None and state.power.value is Power.OFF
             end = end_of_wait(state.power.since, NEXT_READING, self.now) if is_unasked else 0.0
-            return Wait(f"The BMC of {state.name} has yet to say why it is off.", end) if end else None
+            return Wait(f"Asking the BMC why {state.name} is off.", end) if end else None
         stage = state.stage
         changes = [attempt.end for attempt in state.attempts if attempt.succeeded]
         changes += [stage.since] if stage is not None and stage.outcome == "healthy" else []
@@ -225,14 +225,14 @@ class Situation:
         ends += [end_of_wait(since, ELECTION, self.now) for since in elections]
         if state.signs.awaits_reading:
             ends.append(self.now + NEXT_READING)
-        return Wait(f"Monitoring has yet to read {state.name} again.", max(ends)) if any(ends) else None
+        return Wait(f"{state.name} is about to be checked again.", max(ends)) if any(ends) else None
 
     def _while_booting(self, state: NodeState) -> Wait | None:
         if state.stage is None or not (end := end_of_boot(state, self.now)):
             return None
         if state.stage.outcome == "running":
             return Wait(f"{state.name} is booting.", end)
-        return Wait(f"The boot of {state.name} may still go on by itself.", end)
+        return Wait(f"The boot of {state.name} may still continue by itself.", end)
 
     @cached_property
     def _for_outages(self) -> dict[int, ByHand]:
@@ -243,13 +243,16 @@ class Situation:
         treatment, steps = TREATMENTS[Cause.SHARED_OUTAGE], {}
         for outage, states in silent.items():
             nodes = tuple(sorted(state.name for state in states))
-            sentences = [treatment.fact.replace("NODE", nodes[0]), treatment.by_hand]
+            what = treatment.by_hand
             if len(nodes) > 1:
-                shared = what_they_share(states, self.states, self.nodes)
-                sentences[:1] = filter(None, (f"{fold(nodes)} fell silent together.", shared))
-            elif ports := last_known_ports(states[0]):
-                sentences.insert(1, ports)
-            steps[outage] = ByHand(" ".join(sentences), treatment.recipe or DOWN, nodes)
+                fact = f"{fold(nodes)} became unreachable at the same time."
+                note = what_they_share(states, self.states, self.nodes)
+            else:
+                fact = treatment.fact.replace("NODE", nodes[0])
+                what = what.replace("NODE", nodes[0])
+                note = last_known_ports(states[0])
+            notes = (note,) if note else ()
+            steps[outage] = ByHand(what, treatment.recipe or DOWN, nodes, fact=fact, notes=notes)
         return steps
 
     # The planner
@@ -287,7 +290,7 @@ class Situation:
             return self._if_accepted(retry)
         if (wait := next((step for step in others.values() if isinstance(step, Wait)), None)) is not None:
             return wait
-        doubt = f"A retry also takes {fold(others)}, which needs another step first."
+        doubt = f"A retry also includes {fold(others)}, which needs another step first."
         ready = tuple(node for node in nodes if node not in others)
         failure = next(each for each in self.failed if each.number == retry.retry_of)
         return self._with_hazards(_doubted(retry, doubt, recipe_after(failure), ready or nodes), retry)
@@ -301,23 +304,23 @@ class Situation:
         for node in nodes:
             check = self._check_of(node, step)
             if check is None:
-                return Wait(f"The guards have yet to check `{step.name}`.", self.now + PLANNING)
+                return Wait(f"Checking whether `{step.name}` is safe.", self.now + PLANNING)
             if check.protects_quorum and (voters := self._for_other_voters(node)) is not None:
                 return voters  # with the majority back, no override is needed
             if check.refusal:
-                return _with_refusal(self._with_hazards(ByHand(step.why, FAILED_OPERATION, nodes), step), step, check)
+                refused = _doubted(step, "", FAILED_OPERATION, nodes)
+                return _with_refusal(self._with_hazards(refused, step), step, check)
         return self._unless_hazardous(step) or step
 
     def _unless_hazardous(self, step: NextStep | None) -> NextStep | None:
         if not isinstance(step, Run) or not (hazards := self._hazards(step)):
             return step
-        return _doubted(step, " ".join(each.text for each in hazards), hazards[0].recipe, self._known(step))
+        return _warning_of(_doubted(step, "", hazards[0].recipe, self._known(step)), hazards)
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
         """The step of a failed `--run` command says already that it has failed, and that of a node that is off why."""
         explained = step.recipe if step.recipe in (AFTER_COMMAND, DOWN) else None
-        unnamed = (each for each in self._hazards(command) if each.recipe != explained)
-        return replace(step, what=" ".join((step.what, *(each.text for each in unnamed))))
+        return _warning_of(step, [each for each in self._hazards(command) if each.recipe != explained])
 
     def _hazards(self, command: Run) -> list[Hazard]:
         """Without a word of the planner, a command may do anything."""
@@ -375,8 +378,9 @@ class Situation:
         step = self._treatment(state) or self._waiting(state, Cause.MAINS_LOST)
         if step is not None or state.expected not in (Expected.OFF, Expected.DRAINED):
             return step
-        what = f"{node} is {state.expected.value} on purpose, and the majority needs it."
-        return ByHand(what, DOWN, (node,), then=run(POWER_ON if state.expected is Expected.OFF else UNDRAIN, node))
+        fact = f"{node} is {state.expected.value} on purpose, but quorum needs it."
+        then = run(POWER_ON if state.expected is Expected.OFF else UNDRAIN, node)
+        return ByHand("Check that it can return to service.", DOWN, (node,), then=then, fact=fact)
 
     # What has no diagnosis
 
@@ -401,7 +405,7 @@ class Situation:
         by_hand = by_finding(state, faults)
         if (failure := self._last_failures.get(state.name)) is not None:
             return after_failure(state, failure, by_hand.recipe)
-        return by_hand if stopped is None else once(state, BootOrder(), stopped.finding.cause, by_hand)
+        return by_hand if stopped is None else once(state, BootOrder(), by_hand)
 
     def _for_operations(self, state: NodeState) -> NextStep | None:
         """Return the step for a node without a fault, where an operation has failed or is held."""
@@ -463,14 +467,21 @@ def _power_on_or_same(step: NextStep | None) -> NextStep | None:
 
 def _doubted(command: Run, doubt: str, recipe: Recipe, nodes: tuple[str, ...]) -> ByHand:
     """Return a command as work by hand, since a person must decide about it."""
-    return ByHand(f"{command.why} {doubt}".lstrip(), recipe, nodes, then=replace(command, why=""))
+    return ByHand(doubt, recipe, nodes, then=replace(command, why=""), fact=command.why, basis=command.basis)
+
+
+def _warning_of(step: ByHand, hazards: Sequence[Hazard]) -> ByHand:
+    """A plan does not warn that a node was taken out of service, so that hazard becomes a note."""
+    notes = (each.text for each in hazards if each.kind is HazardKind.TAKEN_OUT)
+    in_plan = (each.text for each in hazards if each.kind is not HazardKind.TAKEN_OUT)
+    return replace(step, notes=(*step.notes, *notes), hazards=(*step.hazards, *in_plan))
 
 
 def _with_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
     risk = " Override the guard only if you accept that." if check.override else ""
-    what = f"{step.what} `{command.name}` would be refused: {check.refusal.removesuffix('.')}.{risk}"
+    refusal = f"`{command.name}` would be refused: {check.refusal.removesuffix('.')}.{risk}"
     then = replace(command, options=(*command.options, *check.override), why="")
-    return replace(step, what=what.lstrip(), then=then)
+    return replace(step, hazards=(*step.hazards, refusal), then=then)
 
 
 def _effort(step: NextStep) -> int:

@@ -18,7 +18,7 @@ def what_they_share(silent: Sequence[NodeState], states: Mapping[str, NodeState]
     sentences += common_switches(silent)
     with_bmc = [state for state in silent if state.bmc.status is not BmcStatus.NONE]
     if with_bmc and all(state.bmc.finding for state in with_bmc):
-        sentences.append("Their BMCs are silent too.")
+        sentences.append("Their BMCs are unreachable too.")
     elif with_bmc and not any(state.bmc.finding for state in with_bmc):
         sentences.append("Their BMCs answer.")
     running = [state for state in states.values() if state.holds_system and state.power.value is not Power.OFF]

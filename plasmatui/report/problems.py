@@ -3,7 +3,7 @@ line, the summary, the list of problems and a node's pane all show this list."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from functools import lru_cache
 
@@ -15,24 +15,27 @@ from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState
 from plasmatui.model.judgement import Fault, judge
 from plasmatui.model.messages import group_messages
-from plasmatui.model.next_step import ByHand
-from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState
+from plasmatui.model.next_step import NextStep, Wait
+from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState, StageState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import PartKind, Verdict
 from plasmatui.model.step import Phase
+from plasmatui.model.units_down import UnitsDown
+from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import Health, OperationState, Severity, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import OF_VERDICT, Condition, colour_of, sign_of
+from plasmatui.report.fault_text import short_detail
 from plasmatui.report.faults import (
     by_finding,
     fault_words,
     faults_to_show,
-    own_detail,
     remarks_of,
     serials_of,
     words_of,
 )
 from plasmatui.report.finding import of_node
+from plasmatui.report.merged_steps import without_nodes
 from plasmatui.report.operation import (
     asks,
     by_reason,
@@ -45,6 +48,9 @@ from plasmatui.report.operation import (
 )
 
 _QUORUM_FINDINGS = ("quorum-lost", "quorum-at-risk")
+
+MOST_SPLIT = 100
+"""A problem with more nodes is not split by step, because deriving all their steps after each change delays keys."""
 
 
 class Source(Enum):
@@ -135,14 +141,31 @@ def urgency(finding: Finding, verdict: Verdict) -> tuple[bool, int, int]:
     return finding.id != "quorum-lost", -glyphs.rank(finding.severity), tuple(Verdict).index(verdict)
 
 
-def is_only_definition(step: ByHand, finding: Finding) -> bool:
-    """Whether a step by hand says no more than this finding's definition, and the names of its parts."""
-    return finding.cause in step.what if step.parts else step.what.endswith(finding.cause)
+def split_by_step(
+    found: Iterable[Problem], states: Mapping[str, NodeState], next_step: Callable[[str, str], NextStep | None]
+) -> Iterator[Problem]:
+    """Split each problem whose nodes need different steps. `next_step` takes a node and the id of a finding."""
+    for problem in found:
+        id_ = problem.finding.id
+        if problem.source is not Source.NODE or id_ in _QUORUM_FINDINGS or not 1 < len(problem.nodes) <= MOST_SPLIT:
+            yield problem
+            continue
+        alike: dict[NextStep | None, list[NodeState]] = {}
+        for name in problem.nodes:
+            step = next_step(name, id_)
+            key = None if step is None or isinstance(step, Wait) else without_nodes(step)
+            alike.setdefault(key, []).append(states[name])
+        for group in alike.values():
+            yield from (each for each in _of_nodes(group) if each.finding.id == id_)
 
 
 def _of_node(state: NodeState) -> Iterator[Problem]:
     def problem(finding: Finding, words: str, fault: Fault, serials: str = "") -> Problem:
-        key, name, detail = f"{state.name} {finding.id}", state.name, without_node(own_detail(fault), state.name)
+        key, name, detail = (
+            f"{state.name} {finding.id}",
+            state.name,
+            without_node(short_detail(state, (fault,)), state.name),
+        )
         return Problem(
             key, Source.NODE, name, words, finding, (name,), verdict=fault.verdict, serials=serials, detail=detail
         )
@@ -157,9 +180,27 @@ def _of_node(state: NodeState) -> Iterator[Problem]:
 
 
 @lru_cache(maxsize=8192)
-def _of_findings(name: str, findings: tuple[Finding, ...], bmc: str, console: str) -> tuple[Problem, ...]:
+def _of_findings(
+    name: str,
+    findings: tuple[Finding, ...],
+    links: tuple[str, str],
+    stage: StageState | None,
+    holds_system: bool,
+    why_off: WhyOff | None,
+    units_down: UnitsDown,
+) -> tuple[Problem, ...]:
     """The screen makes the list again after each change. To judge 1000 silent nodes each time would delay keys."""
-    state = NodeState(name, bmc=BmcState(finding=bmc), console=ConsoleState(finding=console), findings=findings)
+    bmc, console = links
+    state = NodeState(
+        name,
+        bmc=BmcState(finding=bmc),
+        console=ConsoleState(finding=console),
+        findings=findings,
+        stage=stage,
+        holds_system=holds_system,
+        why_off=why_off,
+        units_down=units_down,
+    )
     return tuple(_of_node(state))
 
 
@@ -167,7 +208,10 @@ def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
     """Equal findings on several nodes are one problem, with the evidence of all of them."""
     kinds: dict[tuple[object, ...], dict[str, Problem]] = {}
     for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
-        for own in _of_findings(state.name, state.findings, state.bmc.finding, state.console.finding):
+        links = (state.bmc.finding, state.console.finding)
+        for own in _of_findings(
+            state.name, state.findings, links, state.stage, state.holds_system, state.why_off, state.units_down
+        ):
             # Nodes with different services are still one problem, and nodes with different parts or units are not.
             is_of_services = any(part.kind is PartKind.SERVICE for part in own.finding.subjects)
             kind = (own.finding.id, own.finding.severity, own.verdict, "" if is_of_services else own.state, own.serials)

@@ -13,7 +13,8 @@ from plasmatui.model.step import Effect, Phase, StepRecord
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, Stage, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import MOVING, OF_VERDICT, Condition, Work, colour_of, condition_of
-from plasmatui.report.faults import fault_detail, fault_words, faults_to_show
+from plasmatui.report.fault_text import fault_text
+from plasmatui.report.faults import fault_words, faults_to_show, serials_of
 from plasmatui.report.faults import words_of as words_of  # released under this module
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Cell
@@ -136,7 +137,10 @@ def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = No
 def _found(condition: Condition, state: NodeState, faults: list[Fault], now: float) -> Standing:
     worst = faults[0]
     time = f"for {units.age(now - worst.since)}" if worst.since and now else ""
-    detail = Cell(clean_line(fault_detail(worst, now), 240))
+    of_worst = [worst] if worst.read else [each for each in faults if each.finding.id == worst.finding.id]
+    details = "; ".join(fault_text(state, of_worst, now).details)
+    serial = serials_of((worst,))  # it comes first, because the end may be cut off
+    detail = Cell(clean_line(f"{serial}: {details}" if serial else details, 240))
     return Standing(condition, fault_words(state, faults), colour_of(condition), detail, time)
 
 
@@ -217,7 +221,8 @@ def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *,
     last operation has failed."""
     kind = state.last_event_kind
     repeats = kind in _REPEATED or (kind == "power" and not state.power.by)
-    event = "" if repeats else last_event(state)
+    is_mere_reading = kind == "bootdev" and state.boot_verified is None
+    event = "" if repeats or is_mere_reading else last_event(state)
     detail = cell(glyph.text(event), "warning" if failed and kind == "operation" else "muted")
     dated = event or condition is Condition.READY
     since = units.age(now - state.last_event_at) if dated and state.last_event_at and now else ""

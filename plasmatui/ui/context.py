@@ -13,9 +13,10 @@ from textual.dom import DOMNode
 from plasmatui.model.words import Role
 from plasmatui.report.conditions import Condition, Work
 from plasmatui.report.glyphs import Glyphs
+from plasmatui.report.lines import TextLine
 from plasmatui.report.majority import site_problems
 from plasmatui.report.next_steps import Situation
-from plasmatui.report.problems import Problem
+from plasmatui.report.problems import Problem, split_by_step
 from plasmatui.ui import themes
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.keymap import Keymap
@@ -50,10 +51,12 @@ class Context(Struct, eq=False):
     """The nodes that the last confirmed plan left out."""
     meant: frozenset[str] = frozenset()
     """The selection for which the key of the next step has opened a dialog. The step may take other nodes."""
-    doubt: str = ""
-    """What a person must check before confirming the command of that dialog."""
+    fault: tuple[TextLine, ...] = ()
+    """The fault that has led to that dialog, and what to check before confirming its command."""
     open_recipe: Callable[[], None] | None = None
     """Shows how to check it."""
+    last_command: str = ""
+    """The shell command that was last typed in an operation's dialog."""
     started: int = 0
     """Number of the last operation that this screen began."""
     order: tuple[str, ...] = ()
@@ -68,6 +71,7 @@ class Context(Struct, eq=False):
     notices: deque[Notice] = field(default_factory=lambda: deque(maxlen=KEPT))
     tiles: int = 4
     """The number of consoles side by side that the user has chosen."""
+    _split_problems: tuple[Situation | None, list[Problem]] = (None, [])
     _problems: tuple[int, list[Problem]] = field(default_factory=lambda: (-1, []))
     _situation: tuple[tuple[int, int], Situation] | None = None
     _tally: Tally = field(default_factory=Tally)
@@ -90,7 +94,11 @@ class Context(Struct, eq=False):
         if self._problems[0] != store.changes:
             found = site_problems(store.states, store.groups, store.running, store.failed, store.notices, self.clock())
             self._problems = (store.changes, found)
-        return self._problems[1]
+        situation = self.situation
+        if self._split_problems[0] is not situation:
+            split = split_by_step(self._problems[1], store.states, situation.next_step)
+            self._split_problems = (situation, list(split))
+        return self._split_problems[1]
 
     @property
     def situation(self) -> Situation:
@@ -123,7 +131,7 @@ class Context(Struct, eq=False):
 
     def forget_next_step(self) -> None:
         """Keep the warnings of a next step out of later dialogs."""
-        self.meant, self.doubt, self.open_recipe = frozenset(), "", None
+        self.meant, self.fault, self.open_recipe = frozenset(), (), None
 
     def disabled(self, action: Action) -> str:
         """Return why an action is unavailable now, "" if it is available."""

@@ -39,7 +39,7 @@ async def test_a_failed_unit_is_a_warning_at_once_and_an_alert_after_two_minutes
     assert verdict(site) == "warning"
     assert await site.told(115) == []
     assert await site.told(45) == FAILED
-    assert "db.service has failed" in site.messages[-1]
+    assert "db.service failed" in site.messages[-1]
     await site.restart()
     assert await site.told(ROUND) == []
     assert verdict(site) == "failed"

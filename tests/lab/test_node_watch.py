@@ -32,7 +32,7 @@ def test_a_healthy_node_and_its_update_send_nothing(container):
     container.ssh("systemd-run --unit=db-backup false")
     assert "unit-warning" in [fault["finding"] for fault in read()["faults"]]
     lab.wait_for(lambda: inbox.exists() and inbox.read_text(), "a message")
-    assert "db-backup.service has failed" in inbox.read_text()
+    assert "db-backup.service failed" in inbox.read_text()
     container.ssh("mount -t tmpfs -o size=64k full /var/lib; ! cat /dev/zero >/var/lib/data")
     assert "disk-full" in [fault["finding"] for fault in read()["faults"]]
     lab.wait_for(lambda: "disk-full" in inbox.read_text(), "a second message")

@@ -64,23 +64,23 @@ READ = "health --systems"
     ("shape", "events", "fact", "command"),
     [
         (PLAIN, ["boot node01 -y"], "node01 was booted for a rescue", ""),
-        (PLAIN, ["freezes", "types_on_its_console", 420], "Somebody types", ""),
-        (PLAIN, ["boots_an_installer", 30], "node01 runs an installer", ""),
+        (PLAIN, ["freezes", "types_on_its_console", 420], "Someone is typing", ""),
+        (PLAIN, ["boots_an_installer", 30], "node01 is running an installer", ""),
         (PLAIN, ["drain node01 -y", "boots_an_installer", 30], "node01 has booted an installer", ""),
-        (RENTED, ["freezes", 420], "SSH does not let us in", ""),
+        (RENTED, ["freezes", 420], "SSH login to node01 fails", ""),
         (NO_BMC, ["kernel-missing", "system-disk-gone", 1000], "node01 does not boot, and no BMC", ""),
-        (NO_BMC, ["network-first", "no_longer_boots", 200], "The boot of node01 may still go on", ""),
+        (NO_BMC, ["network-first", "no_longer_boots", 200], "The boot of node01 may still continue", ""),
         (NO_BMC, ["freezes", 420], "Neither node01", ""),
-        (PLAIN, ["resets", 90, "resets", 90, "freezes", 420], "node01: The node", ""),
-        (PLAIN, ["checks_its_file_system", 1000], "The console of node01 still prints", ""),
+        (PLAIN, ["resets", 90, "resets", 90, "freezes", 420], "node01: keeps restarting", ""),
+        (PLAIN, ["checks_its_file_system", 1000], "SSH login to node01 fails, but its console", ""),
         (PLAIN, ["no_longer_boots", 150], "The boot of node01", "recover node01"),
         (PLAIN, ["locks_up", 200], "The console of node01 keeps reporting", "recover node01"),
-        (PLAIN, ["loses_power", 60], "node01 is off, because it has lost its mains", "power on node01"),
-        (VOTERS, ["loses_a_service", "boot-full", READ, 60], "node01: A file system", ""),
-        (PLAIN, ["ssh-denied", READ, 60], "node01 runs, but SSH", ""),
-        (VOTERS, ["loses_a_service", 60], "The unit of a service of node01 has failed", "recover node01 --no-reboot"),
-        (KUBERNETES, ["stops_working_for_its_cluster", 150], "node01 runs, but its cluster", ""),
-        (VOTERS, ["reboot node01 -y --run false"], "Operation 1 has failed", ""),
+        (PLAIN, ["loses_power", 60], "node01 is off because it lost its mains", "power on node01"),
+        (VOTERS, ["loses_a_service", "boot-full", READ, 60], "node01: /boot full", ""),
+        (PLAIN, ["ssh-denied", READ, 60], "node01 is up, but SSH", ""),
+        (VOTERS, ["loses_a_service", 60], "A service unit on node01 has failed", "recover node01 --no-reboot"),
+        (KUBERNETES, ["stops_working_for_its_cluster", 150], "node01 is up, but its cluster", ""),
+        (VOTERS, ["reboot node01 -y --run false"], "Operation 1 (reboot", ""),
     ],
 )
 def test_cause_is_named_and_only_a_clear_one_has_a_command(shape, events, fact, command):
@@ -94,9 +94,9 @@ def test_cause_is_named_and_only_a_clear_one_has_a_command(shape, events, fact, 
 @pytest.mark.parametrize(
     ("shape", "events", "seen", "then"),
     [
-        (VOTERS, ["freezes", 240], "node01 does not answer", "recover node01"),
-        (VOTERS, ["dependency-down", 90], "fails its health check", "recover node01"),
-        (VOTERS, ["has_a_service_stopped"], "is stopped, and did not crash", "recover node01 --no-reboot"),
+        (VOTERS, ["freezes", 240], "node01 is not responding", "recover node01"),
+        (VOTERS, ["dependency-down", 90], "is failing its health check", "recover node01"),
+        (VOTERS, ["has_a_service_stopped"], "was stopped, and did not crash", "recover node01 --no-reboot"),
         (PLAIN, ["thermal-trip", 60], "it overheated", "power on node01"),
         (PLAIN, ["lid-open", "loses_power", 60], "its lid is open", "power on node01"),
     ],
@@ -122,7 +122,7 @@ def test_recover_has_the_time_to_find_that_a_rented_server_is_silent():
     with new_day(1, RENTED) as day:
         happen(day, ["thermal-trip", 420, f"recover {NODE} -y"])
         (row,) = day.site.quick._engines.record(1).nodes
-        assert (row.error, "reset it at its hoster" in row.message) == ("not-recovered", True), row.message
+        assert (row.error, "reset it in the provider's" in row.message) == ("not-recovered", True), row.message
 
 
 @pytest.mark.parametrize(
@@ -131,7 +131,7 @@ def test_recover_has_the_time_to_find_that_a_rented_server_is_silent():
         (RENTED, [lambda day: start_rescue(day.site.quick, NODE)], "the host key of the rescue system"),
         (PLAIN, [asks_for_passphrase, "resets", 90], "enter it on its console"),
         (PLAIN, ["no_longer_boots", 150, recover_is_cancelled_before_its_end], "that it runs its default"),
-        (VOTERS, [leaves_its_group, 30], "has removed it"),
+        (VOTERS, [leaves_its_group, 30], "was removed from its raft group"),
         (VOTERS, [others_lose_power, 30], "Bring the other voters back"),
         (PLAIN, ["unit-failed"], "starting its units"),
     ],
@@ -179,7 +179,7 @@ def test_recipe_starts_a_service_that_was_stopped():
 def test_recipe_for_a_failed_health_check_shows_the_node_until_its_dependency_is_back():
     with new_day(1, VOTERS) as day:
         happen(day, ["dependency-down", 90])
-        look, _ssh, recover, check = recipe_of_step(day, "Fix a service that fails its health check")
+        look, _ssh, recover, check = recipe_of_step(day, "Fix a service that is failing its health check")
         assert f"{NODE}: " in day.site.type(look).out
         assert "a drain and a reboot" in day.site.type(f"{recover} --plan").out
         day.site.quick.do(day.site.rack.clear_faults(NODE, "dependency-down"))
@@ -206,3 +206,11 @@ def test_recipe_finishes_a_failed_installation():
         day.site.quick.do(day.site.rack.clear_faults(NODE, "disko-device-busy"))
         assert day.site.type(f"{retry} --confirm {NODE}").code == 0
         assert day.site.type(f"health {NODE}").code == 0
+
+
+def test_health_does_not_call_a_crashing_node_ok_and_keeps_its_exit_code():
+    with new_day(1, VOTERS) as day:
+        happen(day, [READ, "resets", 120, READ, "resets", 120, READ])
+        ran = day.site.type("health node01")
+        assert (ran.code, ran.out.splitlines()[1].split()[:2]) == (0, ["node01", "failed"]), ran
+        assert "Add --systems" in ran.err

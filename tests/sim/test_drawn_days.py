@@ -305,7 +305,7 @@ def test_service_is_not_started_without_its_disk_although_monitoring_has_not_mis
         site.outside(site.system("node01").units.fail, "iam")
         ran = site.type("recover node01 -y")
         assert (ran.code, site.system("node01").units.is_active("iam")) == (1, False)
-        assert "Start nothing until that is back" in ran.out + ran.err
+        assert "Restore it before you start any service" in ran.out + ran.err
 
 
 @pytest.mark.many

@@ -74,14 +74,14 @@ def cut_off_with_a_neighbour(scene):
 REASONS = {
     None: (lambda scene: None, ""),
     CONSOLE: (lambda scene: scene.story.types_on_its_console(scene.node), "on the console"),
-    TAKEN_OUT: (switch_off, "A person has switched"),
+    TAKEN_OUT: (switch_off, "Someone has switched"),
     STOPPED: (lambda scene: scene.story.has_a_service_stopped(scene.node), "may have stopped prismnet"),
     STAGED: (lambda scene: scene.story.gets_a_staged_update(scene.node), "has staged a system"),
     TESTED: (lambda scene: scene.story.tries_a_system(scene.node), "may be testing"),
     LOST: (lose_disk, "file system"),
     UNMOUNTED: (lock_disk, "is not mounted"),
     COMMAND: (fail_command, "command"),
-    OUTAGE: (cut_off_with_a_neighbour, "fell silent together"),
+    OUTAGE: (cut_off_with_a_neighbour, "unreachable at the same time"),
     BUSY: (lambda scene: scene.fault("inhibitor"), "fwupd"),
     UNSAFE: (overheat, "overheated"),
 }
@@ -362,7 +362,7 @@ def test_rollback_restarts_a_silent_node_unless_its_neighbour_fell_silent_too(is
             scene.story.fault(node, "network-down")
         scene.site.until(lambda: scene.machine.counters.orders or scene.row(number).answers, 2400)
         assert bool(scene.machine.counters.orders) is not is_shared, scene.told
-        assert ("fell silent together" in scene.row(number).question) is is_shared
+        assert ("unreachable at the same time" in scene.row(number).question) is is_shared
 
 
 @many
@@ -633,7 +633,7 @@ def test_heat_is_named_although_the_node_may_be_writing_firmware():
         scene.story.wait(60)
         (step,) = scene.day.owner.steps()
         assert (step["kind"], step["then"]) == ("by-hand", None)
-        assert "may be writing firmware. Its BMC reports that it overheated" in step["text"]
+        assert "may be writing firmware (Its BMC reports that it overheated" in step["text"]
 
 
 @many
@@ -716,7 +716,7 @@ def test_service_that_was_only_slow_is_returned_by_a_command():
         scene.fault("slow-start=200")
         scene.story.wait(300)
         ran = scene.type("reboot NODE -y --settle 60")
-        assert (ran.code, "yet to read" in ran.out + ran.err) == (1, False), ran
+        assert (ran.code, "about to be checked" in ran.out + ran.err) == (1, False), ran
         scene.story.wait(300)
         assert [step["command"] for step in scene.day.owner.steps()] == [f"plasmatui undrain {scene.node}"]
 

@@ -126,7 +126,7 @@ def test_what_only_a_person_may_do_is_named_and_not_done(rack: Site, operator: O
     rack.rack.fault("node01", "ssh-refused")
     record = operator.run(RecoverOrder(), "node01")
     assert (record.nodes[0].state, record.nodes[0].error) == (FAILED, "not-recovered"), told(record)
-    assert "SSH does not let us in" in record.nodes[0].message
+    assert "SSH login fails" in record.nodes[0].message
     assert cures(record) == [], "its services are well, and a boot would harm them"
     rack.rack.clear("node01")
 
@@ -134,6 +134,6 @@ def test_what_only_a_person_may_do_is_named_and_not_done(rack: Site, operator: O
     do(rack, lambda: [group.remove("node03", cluster.now()) for group in cluster.groups.values()])
     record = operator.run(RecoverOrder(), "node03")
     assert (record.nodes[0].state, record.nodes[0].error) == (FAILED, "not-recovered"), told(record)
-    assert "raft group of node03 has removed it" in record.nodes[0].message
+    assert "node03 was removed from its raft group" in record.nodes[0].message
     assert cures(record) == []
     assert sum(disk.wipes for disk in rack.rack.rack.nodes["node03"].machine.disks) == 0

@@ -429,6 +429,8 @@ class FakeWorld:
             return self.release(body)
         if isinstance(body, wire.AskOperationLog):
             return self.oplog(body)
+        if isinstance(body, wire.AskJournal):
+            return wire.Journal(body.units, ())
         return wire.Done()
 
     def put(self, number: int, **fields: Any) -> wire.OperationReply:

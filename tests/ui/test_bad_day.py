@@ -101,7 +101,7 @@ def test_a_queued_node_shows_its_fault_and_an_unwanted_installer_is_no_rescue():
 async def test_down_and_needs_a_part_differ_and_the_command_agrees(cockpit):
     world = bad_day()
     async with cockpit(world, (120, 35), grid=True) as ui:
-        await ui.settle(lambda: "The node still serves." in ui.text())
+        await ui.settle(lambda: "The node is still serving." in ui.text())
         lines = ui.text().splitlines()
         counts = "⊘ 1 down  ◪ 2 need a part  ▽ 1 unwatched"
         assert counts in lines[0]
@@ -117,7 +117,7 @@ async def test_down_and_needs_a_part_differ_and_the_command_agrees(cockpit):
             assert f"{words}  " in ui.text()
             assert row(ui.context.store.nodes[name], world.states[name], NOW, None, ())[2] == words
         assert "D drain  s shell" in lines[-1]
-        assert ui.text().count("If another disk fails") == 1
+        assert ui.text().count("Replace the failed disk") == 1
         assert "▏PSU2 silenced" in ui.text()
         await ui.press("down")
         await ui.settle(lambda: "supply PSU2 (silenced)" in ui.text())

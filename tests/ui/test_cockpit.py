@@ -221,7 +221,7 @@ async def test_the_key_line_offers_what_fits_the_node(cockpit) -> None:
             holds_system=True,
             findings=(replace(MISSING, id="service-unhealthy"),),
         )
-        await ui.settle(lambda: footer(ui).startswith(" F check, then recover  s shell  R roll back"))
+        await ui.settle(lambda: footer(ui).startswith(" F recover  s shell  R roll back"))
         await ui.press("F")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
         assert ui.world.of(wire.PlanOrder)[0].order == RecoverOrder()
@@ -268,10 +268,10 @@ async def test_step_for_leftover_processes_keeps_its_override_and_leaves_no_warn
     row = NodeRecord("node001", OperationState.FAILED, error="run-left-processes")
     async with cockpit(fleet(12), grid=True) as ui:
         ui.world.push(failed=(FailedOperation(7, "reboot", "reboot", NOW, (row,), runs_command=True),))
-        await ui.settle(lambda: "F check, then reboot" in footer(ui))
+        await ui.settle(lambda: "F reboot" in footer(ui))
         await ui.press("F")
         await ui.settle(lambda: handed == ["reboot node001 --override busy"])
-        assert ui.main.context.doubt == ""
+        assert ui.main.context.fault == ()
 
 
 async def test_what_happened_while_the_screen_was_closed_is_said(cockpit, tmp_path: Path) -> None:

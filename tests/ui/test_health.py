@@ -128,7 +128,7 @@ async def test_the_journal_of_the_service_under_the_cursor(cockpit) -> None:
         await ui.press("r")
         await ui.settle(lambda: len(ui.world.of(wire.AskJournal)) == 2)
         await ui.press("escape", "end", *["left"] * 7, "u")
-        await ui.settle(lambda: "the node's profile does not run this service" in ui.toasts())
+        await ui.settle(lambda: not ui.world.of(wire.AskJournal)[-1].service)
 
 
 async def test_changes_are_followed_and_told(cockpit) -> None:

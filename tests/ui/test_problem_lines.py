@@ -10,10 +10,13 @@ from plasmatui.model.judgement import judge
 from plasmatui.model.life_signs import LastScreen, LifeSigns
 from plasmatui.model.node import BmcState, NodeState
 from plasmatui.model.operation import BootOrder, NodeRecord, StepRecord
-from plasmatui.model.parts import PartKind
+from plasmatui.model.parts import Part, PartKind
+from plasmatui.model.power_report import PowerEvent, PowerRecord
+from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState
+from plasmatui.report.advice import step_text
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import plain
 from plasmatui.report.message import Subject, problem_lines
@@ -24,7 +27,8 @@ from plasmatui.ui.nodes.problem_rows import problem_rows
 from plasmatui.ui.nodes.remedies import step_for
 from plasmatui.ui.nodes.status_lines import status_lines
 from plasmatui.ui.nodes.summary import problem_lines as problem_lines_of_box
-from tests.support.states import LOST_MAINS
+from tests.support.states import FAILED_IAM, LOST_MAINS, finding, node
+from tests.support.states import STOPPED as STOPPED_ON_DISK
 from tests.ui.fake import NOW
 from tests.ui.pipelines import operation
 from tests.ui.test_bad_day import DISK, found, of_parts, part
@@ -33,7 +37,7 @@ from tests.ui.test_remedies import STOPPED
 
 UNIT = part("unit-warning", "backup.service", PartKind.UNIT, label="backup")
 SUPPLY = part("part-failed", "PSU2 Status", PartKind.SUPPLY, "PSU2 Status: Power input lost", label="PSU2")
-FACTS = ["node08 power lost", "node05 PSU2 fault", "node02 backup.service failed"]
+FACTS = ["node08 AC lost", "node05 PSU2 fault", "node02 backup.service failed"]
 
 
 def three_faults():
@@ -56,7 +60,7 @@ async def test_box_list_key_command_and_alert_have_the_same_facts_in_the_same_or
     async with cockpit(three_faults(), (160, 48), grid=True) as ui:
         await ui.settle(lambda: "backup.service" in ui.main.view.problems.text)
         assert squeezed(ui.main.view.problems.text) == [
-            "⊘ node08 power lost since 22:10 F power on",
+            "⊘ node08 AC lost since 22:10 F power on",
             "◪ node05 PSU2 fault: Power input lost F how to fix it",
             "△ node02 backup.service failed since 22:01 F how to fix it",
         ]
@@ -75,7 +79,7 @@ async def test_box_list_key_command_and_alert_have_the_same_facts_in_the_same_or
     faults = {
         Subject(name, each.finding.id): each for name, state in situation.states.items() for each in judge(state).faults
     }
-    alert = "\n".join(problem_lines(faults, NOW))
+    alert = "\n".join(problem_lines(faults, NOW, situation))
     for text in (printed, alert):
         places = [text.index(fact.replace(" ", ": ", 1)) for fact in FACTS]
         assert places == sorted(places)
@@ -95,36 +99,77 @@ async def test_a_narrow_box_cuts_the_fact_and_keeps_the_step(cockpit):
     async with cockpit(three_faults(), (100, 30), grid=True) as ui:
         await ui.settle(lambda: ui.context.problems)
         for row, step in zip(
-            problem_rows(ui.context, ui.context.problems, 28), ("power on", "check", "check"), strict=True
+            problem_rows(ui.context, ui.context.problems, 28), ("power on", "help", "help"), strict=True
         ):
             assert row.plain.endswith(f"F {step}")
             assert len(row.plain) == 28
 
 
-async def test_a_command_for_only_some_nodes_of_a_problem_names_them(cockpit):
-    world = three_faults()
-    world.states["node09"] = replace(world.states["node08"], name="node09", why_off=None)
-    async with cockpit(world, (160, 48), grid=True) as ui:
-        await ui.settle(lambda: "node[08-09]" in ui.main.view.problems.text)
-        assert squeezed(ui.main.view.problems.text)[0].endswith("F power on node08")
-
-
-@pytest.mark.parametrize(
-    ("reasons", "others", "expected"),
-    [
-        ((OffReason.MAINS,), ("node08",), "F power on node08"),
-        ((), ("node08", "node09"), "F check, then power on 'node[08-09]'"),
-    ],
-)
-async def test_overheated_node_does_not_hide_the_step_of_the_others_that_are_off(cockpit, reasons, others, expected):
+async def test_nodes_share_an_entry_only_with_the_same_cause_and_step(cockpit):
     world = three_faults()
     off = world.states["node08"]
     world.states["node07"] = replace(off, name="node07", why_off=WhyOff((OffReason.HEAT,)))
-    world.states |= {name: replace(off, name=name, why_off=WhyOff(reasons)) for name in others}
+    world.states["node09"] = replace(off, name="node09")
+    world.states["node10"] = replace(off, name="node10", signs=LifeSigns(last_screen=LastScreen.SHUTDOWN))
     async with cockpit(world, (160, 48), grid=True) as ui:
-        await ui.settle(lambda: "node[07-" in ui.main.view.problems.text)
-        assert problem_rows(ui.context, ui.context.problems, 100)[0].plain.endswith(expected)
-        assert step_for(ui.context, ("node07", *others)).nodes == others
+        await ui.settle(lambda: "overheated" in ui.main.view.problems.text)
+        assert squeezed(ui.main.view.problems.text)[:3] == [
+            "⊘ node07 overheated since 22:10 F review power on",
+            "⊘ node[08-09] AC lost since 22:10 ! F power on",
+            "⊘ node10 AC lost since 22:10 F review power on",
+        ]
+        assert step_for(ui.context, ("node07", "node08", "node09")).nodes == ("node08", "node09")
+        await ui.press("exclamation_mark", "down", "F")
+        await ui.settle(lambda: ui.act)
+        assert ui.dialog.targets == ("node08", "node09")
+
+
+async def test_pane_dialog_command_and_alert_show_fact_evidence_and_step_once(cockpit, capfd):
+    world = three_faults()
+    trip = PowerRecord(PowerEvent.OVERHEATED, NOW - 180, "CPU1 Thermal Trip")
+    state = world.states["node08"] = replace(world.states["node08"], why_off=WhyOff((OffReason.HEAT,), (trip,)))
+    async with cockpit(world, (160, 48), grid=True) as ui:
+        await ui.press("n")
+        await ui.settle(lambda: "Thermal Trip" in ui.main.view.detail.pane.text)
+        texts = [ui.main.view.detail.pane.text]
+        await ui.press("e")
+        assert FINDINGS["power-lost"].cause in ui.main.view.detail.pane.text
+        await ui.press("F")
+        await ui.settle(lambda: ui.act and "Thermal Trip" in ui.dialog.body.text)
+        texts.append(plain(ui.context.fault))
+        situation = ui.context.situation
+    print_problems(situation, ["node08"])
+    texts.append(capfd.readouterr().err)
+    texts.append("\n".join(problem_lines({Subject("node08", "power-lost"): judge(state).worst}, NOW, situation)))
+    texts.append(step_text(situation.next_step("node08")))
+    for text in texts:
+        counts = [text.count(words) for words in ("overheated", "Thermal Trip", "Check its fans", "plasmatui sel")]
+        assert counts == [1, 1, 1, 0], text
+
+
+@pytest.mark.parametrize("outage", [(), ("node-down", "login-lost")])
+def test_panic_hides_its_effects_but_not_a_dead_disk(outage):
+    findings = (*found("kernel-panic", "service-silent", "restarted", *outage), *of_parts(*DISK))
+    state = NodeState("n1", ON, holds_system=True, stage=STOPPED_ON_DISK, findings=findings)
+    assert [each.state for each in problems({"n1": state}, (), (), (), (), NOW)] == ["kernel panic", "sdb mirror fault"]
+    assert standing(state, PLAIN, NOW).word == "kernel panic"
+
+
+def test_service_and_its_unit_are_one_problem_but_another_unit_is_not():
+    iam = part("unit-failed", "iam.service", PartKind.UNIT)
+    state = node(
+        "n1",
+        finding("service-silent", Part("iam", PartKind.SERVICE)),
+        *of_parts(iam, UNIT),
+        units_down=replace(FAILED_IAM, endings=(("iam.service", "exit status 2"),)),
+    )
+    listed = problems({"n1": state}, (), (), (), (), NOW)
+    assert [each.finding.id for each in listed] == ["service-silent", "unit-warning"]
+    assert listed[0].detail == "iam.service: exit status 2"
+
+
+def test_each_action_belongs_to_a_finding():
+    assert ACTIONS.keys() <= FINDINGS.keys()
 
 
 async def test_details_wrap_only_into_lines_that_are_free(cockpit):
@@ -179,7 +224,7 @@ async def test_a_clean_shutdown_is_named_before_the_node_is_switched_on(cockpit,
     world = three_faults()
     world.states["node08"] = replace(world.states["node08"], signs=LifeSigns(last_screen=LastScreen.SHUTDOWN))
     async with cockpit(world, (160, 48), grid=True, read_only=read_only) as ui:
-        await ui.settle(lambda: "F check, then power on" in ui.main.view.problems.text)
+        await ui.settle(lambda: "F review power on" in ui.main.view.problems.text)
         await ui.press("n", "F")
         assert ui.act == ("" if read_only else "power")
         assert "node08 was shut down cleanly." in (ui.dialog.pane if read_only else ui.dialog.body).text

@@ -171,7 +171,7 @@ async def test_a_lost_majority_is_one_problem_whose_key_switches_the_voter_on(co
         assert [" ".join(line.split()) for line in ui.main.view.detail.pane.text.splitlines()[:5]] == [
             "✗ quorum lost etcd",
             "node01 down",
-            "node02 power lost",
+            "node02 AC lost",
             "node03 runs; leave it on",
             "F power on node02",
         ]
@@ -186,7 +186,7 @@ async def test_a_node_that_was_rolled_back_is_not_told_to_go_back_again(cockpit)
     row = NodeRecord("node01", OperationState.FAILED, error="activation-failed", message="node01: it is unhealthy")
     async with cockpit(calm(), grid=True) as ui:
         ui.world.push(failed=(FailedOperation(1, "update", "update", NOW, (row,), ("node01",)),))
-        await ui.settle(lambda: "runs its previous system again" in ui.main.view.detail.pane.text)
+        await ui.settle(lambda: "is running its previous system again" in ui.main.view.detail.pane.text)
         assert "rollback" not in ui.main.view.detail.pane.text
 
 

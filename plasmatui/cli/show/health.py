@@ -18,9 +18,10 @@ from plasmatui.cli.output import LiveLine, coloured, json_error, note, print_jso
 from plasmatui.cli.sets import ALL, fold, pick, plain_names
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.next_steps import print_problems, with_next_steps
-from plasmatui.cli.show.systems import judgement_json, node_json, node_troubles, replication_json
+from plasmatui.cli.show.systems import judgement_json, listed_findings, node_json, node_troubles, replication_json
 from plasmatui.cli.show.workloads import cluster_lines, cordon_lines, workloads_json
 from plasmatui.model import wire
+from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.health import (
     ON_PURPOSE,
     POWER_LOST,
@@ -216,7 +217,11 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
             result(f"\n{coloured(report.systems_lines(PLAIN, asked)) or NO_SYSTEM}")
         if wanted.replication and not seen.replications:
             result("\nNo profile runs a raft group, so replication cannot be tested.")
-        print_problems(await seen.checked_situation(), names)
+        listed = {each.id for name in names for each in listed_findings(seen.states[name], seen.findings(name))}
+        print_problems(await seen.checked_situation(), names, quoted=listed.union(OF_SERVICES))
+        has_fault = any(health_of(judge(seen.states[name]).findings) is Health.FAILED for name in names)
+        if has_fault and not seen.whole and _code(seen, names) == DONE:
+            note("The exit code covers only services and quorum. Add --systems to include the faults above.")
         if wanted.watch:
             await _watch(seen, names, shown)
         return _code(seen, names)
@@ -278,6 +283,8 @@ def _matrix(seen: _Seen, nodes: Sequence[NodeServices]) -> str:
         word, health = state_word(state), state.health
         if word in (Health.OK, Health.UNKNOWN) and (problem := seen.problem(node.node)) is not None:
             word = health = problem.health
+        if word == Health.OK and judge(state).verdict is Verdict.FAILED:
+            word = health = Health.FAILED
         if word not in ON_PURPOSE:
             word = _VERDICT_WORDS.get(judge(state).verdict, word)
         cells = (word, *(_word(node.service(name), state) for name in services))

@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Any, Final
-
-from msgspec.structs import replace
 
 from plasmatui.cli.hints import pasteable
 from plasmatui.cli.output import clean, note
 from plasmatui.cli.sets import fold
-from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Finding
 from plasmatui.report.advice import command_of, step_json, step_text
+from plasmatui.report.fault_text import below_fault, fault_text, with_evidence
+from plasmatui.report.faults import faults_to_show
 from plasmatui.report.majority import QUORUM_LOST, site_problems
 from plasmatui.report.next_steps import Situation
-from plasmatui.report.problems import Problem, Source, is_only_definition
+from plasmatui.report.problems import Problem, Source
 
 MOST_SHOWN: Final = 8
 
@@ -26,32 +25,37 @@ def print_next_steps(situation: Situation, nodes: Iterable[str]) -> None:
     _print([step_text(step) for step in situation.steps(nodes)])
 
 
-def print_problems(situation: Situation, nodes: Iterable[str]) -> None:
-    """As `print_next_steps`, each with the worst problem of its nodes, and in the order of the screen's list."""
+def print_problems(situation: Situation, nodes: Iterable[str], quoted: Collection[str] = ()) -> None:
+    """As `print_next_steps`, each with the worst problem of its nodes, and in the order of the screen's list.
+    `quoted`: the ids of the findings whose evidence the command has already printed."""
     waiting = dict.fromkeys(nodes)
     running = situation.running.values()
     lines = []
     for problem in site_problems(situation.states, situation.groups, running, situation.failed, (), situation.now):
         own = [name for name in problem.nodes if name in waiting]
-        lines += [_line(problem, own, step) for step in situation.steps(own)]
+        lines += [_line(situation, problem, own, step, quoted) for step in situation.steps(own)]
         for name in own:
             del waiting[name]
     _print([*lines, *map(step_text, situation.steps(waiting))])
 
 
-def _line(problem: Problem, nodes: list[str], step: NextStep) -> str:
-    """The problem's fact takes the place of a step's reason that says no more."""
+def _line(situation: Situation, problem: Problem, nodes: list[str], step: NextStep, quoted: Collection[str]) -> str:
     subject = problem.subject
+    evidence: tuple[str, ...] = (problem.detail,) if problem.detail else ()
     if problem.source is Source.NODE and problem.key != QUORUM_LOST:
         concerned = () if isinstance(step, Wait) else step.nodes
-        subject = fold([name for name in nodes if name in concerned] or nodes)
-    is_only_symptom = problem.finding.id in OF_SERVICES
-    if isinstance(step, Run) and set(step.nodes) <= set(problem.nodes) and not is_only_symptom:
-        step = replace(step, why="")
-    elif isinstance(step, ByHand) and is_only_definition(step, problem.finding):
-        step = replace(step, what="")
-    detail = f" ({problem.detail.removesuffix('.')})" if problem.detail else ""
-    return f"{subject}: {problem.fact}{detail}. {step_text(step).lstrip()}"
+        nodes = [name for name in nodes if name in concerned] or nodes
+        subject = fold(nodes)
+        state = situation.states[nodes[0]]
+        faults = [each for each in faults_to_show(state) if each.finding.id == problem.finding.id]
+        if faults and len(nodes) == 1:
+            evidence = fault_text(state, faults, situation.now).details
+    rest = below_fault(step, (problem.finding.id,), (problem.operation,))
+    if isinstance(step, ByHand) and rest is not step and (problem.operation or not evidence):
+        evidence = step.basis.evidence or evidence
+    if problem.source is Source.NODE and problem.finding.id in quoted:
+        evidence = ()
+    return f"{with_evidence(f'{subject}: {problem.fact}.', evidence)} {step_text(rest)}"
 
 
 def _print(lines: list[str]) -> None:

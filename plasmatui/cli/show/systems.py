@@ -9,16 +9,27 @@ from typing import Any
 import msgspec
 
 from plasmatui.cli.output import clean
-from plasmatui.model.health import NodeServices, NodeSystem, Replication
+from plasmatui.model.health import POWER_LOST, NodeServices, NodeSystem, Replication
 from plasmatui.model.judgement import Fault, describe, judge
 from plasmatui.model.node import Finding, NodeState
+from plasmatui.report.fault_text import fault_text
 from plasmatui.report.health import short_word
 
 
 def node_troubles(state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
     """Return problems of a node besides its services, as (node, line). `counted`: further ones to list."""
-    found = (each for each in state.findings if short_word(each.id) or each in counted)
-    return [(state.name, f"{each.id}: {clean(describe(each, time.time()))}") for each in found]
+    return [(state.name, f"{each.id}: {clean(_evidence(state, each))}") for each in listed_findings(state, counted)]
+
+
+def listed_findings(state: NodeState, counted: Sequence[Finding]) -> list[Finding]:
+    return [each for each in state.findings if short_word(each.id) or each in counted]
+
+
+def _evidence(state: NodeState, finding: Finding) -> str:
+    if finding.id != POWER_LOST:
+        return describe(finding, time.time())
+    text = fault_text(state, [each for each in judge(state).faults if each.finding is finding])
+    return "; ".join(text.evidence) or text.fact
 
 
 def judgement_json(state: NodeState) -> dict[str, Any]:

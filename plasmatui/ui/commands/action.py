@@ -175,10 +175,12 @@ def step_actions(scope: str) -> tuple[Action, ...]:
             f"{scope}.sensors",
             "",
             "Sensors",
-            "sensors",
+            "query('sensors')",
             word="sensors SET",
             help="Temperatures, fans and power supplies, as the BMC reads them now.",
         ),
+        action(f"{scope}.sel", "", "Event log of the BMC", "query('sel')", word="sel SET"),
+        action(f"{scope}.parts", "", "Hardware and serial numbers", "query('inventory')", word="inventory SET"),
     )
 
 
@@ -205,6 +207,17 @@ def mark_actions(scope: str) -> tuple[Action, ...]:
             word="note NODE TEXT",
             help="Everybody sees it in the node's details. Changes no machine.",
         ),
+    )
+
+
+def journal_action(scope: str) -> Action:
+    return action(
+        f"{scope}.journal",
+        "u",
+        "Journal of the node's failed units",
+        "journal",
+        role=Role.OPERATOR,
+        help="Read over SSH. If no unit has failed, it shows the node's newest lines.",
     )
 
 

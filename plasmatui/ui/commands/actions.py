@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.words import Role
-from plasmatui.ui.commands.action import Action, mark_actions, order_actions, shell_action, step_actions
+from plasmatui.ui.commands.action import Action, journal_action, mark_actions, order_actions, shell_action, step_actions
 from plasmatui.ui.commands.action import action as _a
 
 TYPING: Final = "TYPING"
@@ -118,10 +118,11 @@ ACTIONS: tuple[Action, ...] = (
     _a("nodes.pane", "p", "Lower panes on, off", "pane"),
     _a("nodes.next_tab", "]", "Next tab of the pane", "tab(1)"),
     _a("nodes.previous_tab", "[", "Previous tab of the pane", "tab(-1)"),
-    _a("nodes.evidence", "e", "Show or hide the evidence of the boot", "evidence"),
+    _a("nodes.evidence", "e", "Show or hide explanations and all evidence", "evidence"),
     _a("nodes.copy", "y", "Copy ...", "copy",
        help="Name, address, MAC, row, problem or CLI command; also saved to a file."),
     *step_actions("nodes"),
+    journal_action("nodes"),
     *order_actions("nodes"),
     *mark_actions("nodes"),
     _a("nodes.reopen", "", "Reopen the console ...", "reopen", confirm=1, dialog="ConfirmDialog",
@@ -138,7 +139,7 @@ ACTIONS: tuple[Action, ...] = (
     _a("nodes.half_up", "ctrl+u", "Half a page up", "page(-0.5)"),
     _a("node.next_tab", "]", "Next tab", "tab(1)", footer="next tab"),
     _a("node.previous_tab", "[", "Previous tab", "tab(-1)"),
-    _a("node.evidence", "e", "Show or hide the evidence of the boot", "evidence", footer="evidence"),
+    _a("node.evidence", "e", "Show or hide explanations and all evidence", "evidence", footer="evidence"),
     _a("node.console", "c", "Console of the node", "console", footer="console"),
     _a("node.logs", "l", "Logs of the node", "logs", footer="logs"),
     shell_action("node"),
@@ -148,6 +149,7 @@ ACTIONS: tuple[Action, ...] = (
     _a("node.page_down", "pgdn ctrl+f", "Page down", "page(1)"),
     _a("node.page_up", "pgup", "Page up", "page(-1)"),
     *step_actions("node"),
+    journal_action("node"),
     *order_actions("node"),
     *mark_actions("node"),
     _a("consoles.layout", "t", "Layout: 1, 2, 4, 6, 9 tiles", "layout", footer="layout"),
@@ -174,6 +176,7 @@ ACTIONS: tuple[Action, ...] = (
     _a("consoles.pan_left", "h shift+left", "Pan a full-screen menu to the left", "pan(-1)"),
     _a("consoles.pan_right", "l shift+right", "Pan a full-screen menu to the right", "pan(1)"),
     *step_actions("consoles"),
+    journal_action("consoles"),
     *order_actions("consoles"),
     _a("writing.leave", ".", "Stop typing", "", footer="leave"),
     _a("writing.break", "b", "Send a break", "", footer="break"),
@@ -218,6 +221,7 @@ ACTIONS: tuple[Action, ...] = (
     _a("logs.first", "home g", "Oldest line", "ends(-1)"),
     _a("logs.last", "end G", "Newest line, and follow", "ends(1)"),
     *step_actions("logs"),
+    journal_action("logs"),
     *order_actions("logs"),
     _a("operations.open", "enter", "Expand or collapse an operation; list the nodes of a shared row", "open",
        footer="open"),
@@ -257,6 +261,7 @@ ACTIONS: tuple[Action, ...] = (
     _a("operations.half_up", "ctrl+u", "Half a page up", "page(-0.5)"),
     _a("operations.first", "home g", "The newest operation; the log's first line", "ends(-1)"),
     _a("operations.last", "end G", "The oldest operation; the log's end, followed", "ends(1)"),
+    journal_action("operations"),
     *order_actions("operations"),
     _a("health.open", "enter", "Open the node, or list the nodes of a shared row", "open", footer="open"),
     _a("health.left", "left shift+tab", "Previous service", "column(-1)"),
@@ -265,8 +270,8 @@ ACTIONS: tuple[Action, ...] = (
     _a("health.console", "c", "Console of the node", "console", footer="console"),
     _a("health.logs", "l", "Logs of the node", "logs", footer="logs"),
     shell_action("health", ""),
-    _a("health.journal", "u", "Journal of the service", "journal", footer="journal",
-       help="The newest lines of the selected service, read over SSH."),
+    _a("health.journal", "u", "Journal of failed units, or of the service", "journal", footer="journal",
+       help="Read over SSH. It shows the selected service if that is unhealthy, or if no unit has failed."),
     _a("health.timeline", "b", "Boot timeline of the node", "boot_tab", footer="last boot"),
     _a("health.filter", "/", "Filter", "filter", footer="filter",
        help="As in Nodes: regular expression, field=value (health=failed), node set; ! inverts."),

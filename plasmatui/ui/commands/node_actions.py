@@ -15,12 +15,13 @@ from plasmatui.model.operation import BootOrder
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import Role
 from plasmatui.report.operation import asks
-from plasmatui.report.problems import is_only_definition
 from plasmatui.text import shown
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.nodes import remedies
 from plasmatui.ui.nodes.facts import address_of
+from plasmatui.ui.nodes.fault_lines import dialog_lines
 from plasmatui.ui.nodes.ticket import ticket_text
+from plasmatui.ui.nodes.unit_log import failed_units
 from plasmatui.ui.operations.progress import at_work
 from plasmatui.ui.prompt import PromptUse
 
@@ -73,37 +74,37 @@ class NodeActions:
             self._apply_by_hand(step, selection)
         elif isinstance(step, Wait):
             self._main.refused = monotonic()
-            self._main.tell(f"{step.why} Wait for that.")
+            self._main.tell(f"{step.why} There is nothing to do yet.")
         elif reason := self._main.context.disabled(BY_ID["nodes.retry"]):
             self._main.tell(f"{step.line}: {reason}", "warning")
-        elif step.name == remedies.RETRY:
-            self._main.context.meant = frozenset(selection)
+        else:
+            self._main.context.fault = dialog_lines(self._main.context, step)
+            self._open_dialog(step, selection)
+
+    def _open_dialog(self, step: Run, selection: tuple[str, ...]) -> None:
+        self._main.context.meant = frozenset(selection)
+        if step.name == remedies.RETRY:
             self._main.spawn(self._main.operations.retry_number(int(step.options[0]), selection), step.line)
         else:
-            self._main.context.meant = frozenset(selection)
             self._main.do(step.line)
 
     def _apply_by_hand(self, step: ByHand, selection: tuple[str, ...]) -> None:
         context, offer = self._main.context, remedies.offered(step)
-        findings = context.store.state(step.nodes[0]).findings
-        says_more = step.then is not None or not any(is_only_definition(step, each) for each in findings)
-        open_recipe = partial(
-            self._open_recipe, step.recipe, step.nodes[0], remedies.task_of(step), says_more=says_more
-        )
+        open_recipe = partial(self._open_recipe, step.recipe, step.nodes[0], step)
         if offer is None or context.disabled(BY_ID["nodes.retry"]):
             open_recipe()
         elif offer.name == remedies.RELEASE:  # its dialog names who has held the operation
             if (record := context.store.operations.get(int(offer.options[0]))) is not None:
                 self._main.operations.release(record)
         else:
-            context.doubt, context.open_recipe = step.what, open_recipe
-            self.apply(offer, selection)
+            context.fault, context.open_recipe = dialog_lines(context, step), open_recipe
+            self._open_dialog(offer, selection)
 
-    def _open_recipe(self, recipe: Recipe, node: str, task: str = "", *, says_more: bool = False) -> None:
+    def _open_recipe(self, recipe: Recipe, node: str, step: ByHand | None = None) -> None:
         from plasmatui.ui.commands.recipes import place_of
         from plasmatui.ui.screens.docs import DocsScreen
 
-        self._main.app.push_screen(DocsScreen(place_of(self._main.context, recipe, node, task, says_more=says_more)))
+        self._main.app.push_screen(DocsScreen(place_of(self._main.context, recipe, node, step)))
 
     def action_silence(self) -> None:
         from plasmatui.ui.commands.silencing import Silencer
@@ -119,8 +120,8 @@ class NodeActions:
             return
         self._main.guide.offer("boot", targets, lambda: self._main.orders.give("boot", targets, BootOrder()))
 
-    def action_sensors(self) -> None:
-        self._main.do("sensors", self._targets())
+    def action_query(self, command: str) -> None:
+        self._main.do(command, self._targets())
 
     def action_ssh_command(self) -> None:
         targets = self._targets()
@@ -175,6 +176,15 @@ class NodeActions:
 
     async def action_logs(self) -> None:
         await self._main.open_logs(self._targets())
+
+    def action_journal(self) -> None:
+        from plasmatui.ui.dialogs.journal import JournalDialog
+
+        context = self._main.context
+        if (name := context.current) in context.store.nodes:
+            self._main.app.push_screen(JournalDialog(name, failed=failed_units(context.store.state(name))))
+        else:
+            self._main.tell("no node is under the cursor", "warning")
 
     def action_bios(self) -> None:
         from plasmatui.ui.dialogs.bios import BiosDialog

@@ -423,9 +423,10 @@ class OrderDialog(Confirm[Outcome]):
         meant = self.context.meant
         others = [name for name in self.targets if name not in meant]
         unselected = f"This step acts on {fold(others)}, which you have not selected." if meant and others else ""
-        lines = [text_line((text, "bold role-warning"), hang=2) for text in (unselected, self.context.doubt) if text]
+        lines = [text_line((unselected, "bold role-warning"), hang=2)] if unselected else []
+        lines += self.context.fault
         if self.context.open_recipe is not None:
-            lines.append(text_line((RECIPE, "bold role-busy"), (" shows how to check that.", "")))
+            lines.append(text_line((RECIPE, "bold role-busy"), (" opens the instructions.", "")))
         return lines
 
     def _now(self, name: str) -> list[Part]:
@@ -456,7 +457,7 @@ class OrderDialog(Confirm[Outcome]):
         if self._page == DETAILS:
             refusal = labelled({"Refused": [[(report.refusal(plan), "role-error")]] if plan.refused else []})
             return [*refusal, *decision_lines(glyph, plan, self._now), *detail_lines(plan)]
-        return [*self._step_warnings(), *self.reason_lines(), *summary_page(self.context, plan, STEPS)]
+        return [*self.reason_lines(), *self._step_warnings(), *summary_page(self.context, plan, STEPS)]
 
     def reason_lines(self) -> list[TextLine]:
         """Return why the question is asked, if the user has not just chosen the order."""

@@ -12,8 +12,9 @@ from textual.widget import Widget
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
-from plasmatui.model.next_step import NextStep, Run
-from plasmatui.report.faults import explained
+from plasmatui.model.next_step import NextStep
+from plasmatui.report.fault_text import below_fault, fix_of
+from plasmatui.report.faults import explained, faults_to_show
 from plasmatui.report.health import group_lines
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST, voter_lines
@@ -21,6 +22,7 @@ from plasmatui.report.problems import Problem, Source
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
+from plasmatui.ui.nodes.fault_lines import detail_lines
 from plasmatui.ui.nodes.problem_rows import list_rows
 from plasmatui.ui.nodes.remedies import step_lines, step_of_problem
 from plasmatui.ui.nodes.ticket import problem_text
@@ -108,6 +110,17 @@ class ProblemsDialog(ListDialog[Jump]):
             lines.insert(0, text_line((f"{glyph['error']} engine not connected: ", "role-error"), (link.reason, "")))
         return lines or [text_line((f"{glyph['ok']} No problems", "role-ok"))]
 
+    def _fact_and_evidence(self, problem: Problem) -> list[TextLine]:
+        """The evidence of several nodes is that of the first one."""
+        glyph, now = self.context.glyphs, self.context.clock()
+        sign, style = problem.look(glyph)
+        if problem.source is Source.NODE and problem.key != QUORUM_LOST:
+            state = self.context.store.state(problem.nodes[0])
+            if faults := [each for each in faults_to_show(state) if each.finding.id == problem.finding.id]:
+                headline = text_line((f" {sign} {state.name} {problem.fact}", f"bold {style}"))
+                return [headline, *detail_lines(state, faults, now)]
+        return explained(glyph, replace(problem.finding, remedy=fix_of(problem.finding)), now, look=(sign, style))
+
     def _explain(self) -> None:
         """Show the selected problem in full."""
         problem, glyph = self._selected(), self.context.glyphs
@@ -115,11 +128,8 @@ class ProblemsDialog(ListDialog[Jump]):
         if problem is None:
             return
         step = step_of_problem(self.context, problem)
-        finding = (
-            replace(problem.finding, remedy="") if isinstance(step, Run) and not problem.operation else problem.finding
-        )
-        lines = explained(glyph, finding, self.context.clock(), look=problem.look(glyph))
-        lines[1:1] = step_lines(step, RETRY, (finding.cause,))
+        lines = self._fact_and_evidence(problem)
+        lines += step_lines(step and below_fault(step, (problem.finding.id,), (problem.operation,)), RETRY)
         if problem.source is Source.NOTICE:
             lines = [text_line((f" {problem.finding.cause}", ""), hang=1)]
         elif problem.source is Source.GROUP:

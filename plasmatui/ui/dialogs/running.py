@@ -13,10 +13,12 @@ from plasmatui.model.words import OperationState
 from plasmatui.report.decision import Row, labelled
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.operation import by_reason, order_text, order_words, question, running_step
+from plasmatui.report.operation_steps import LAST_LINES
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import Confirm, ConfirmDialog
 from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.dialogs.order import OrderDialog, Request
+from plasmatui.ui.nodes.remedies import evidence_lines
 from plasmatui.ui.operations.progress import not_begun
 
 REASONS = 3
@@ -128,6 +130,8 @@ class RetryDialog(OrderDialog):
             text_line((f"{fold(names)} failed: ", "bold role-error"), (why, "role-error"), hang=2)
             for why, names in by_reason(failed)[:REASONS]
         ]
+        if len(failed) == 1:
+            lines += evidence_lines(failed[0].evidence[-LAST_LINES:], cut=True)
         if not_begun(self._record):
             names, key = fold(node.node for node in failed), self.context.keymap.first("operations.retry")
             way = f"To skip {names}, press {key} in Operations on a node that was not begun."

@@ -26,7 +26,8 @@ def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLin
         method = "It only starts units."
         if plan.order.reboots:
             method = "It tries the gentlest repair first, may reboot and start an older generation, and erases nothing."
-        lines[1:1] = [*_why_recover(context, plan), text_line((method, ""), hang=2)]
+        why = [] if context.fault else _why_recover(context, plan)
+        lines[1:1] = [*why, text_line((method, ""), hang=2)]
     if has_many_notes:
         hazards = [(node.node, text) for node in taking for text in node.hazards]
         lines += (text_line(*row, hang=2) for row in decision.by_kind(hazards, "role-warning", len(taking)))

@@ -16,13 +16,16 @@ from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.health import NodeServices, Replication, Trend
+from plasmatui.model.words import Health
 from plasmatui.report.health import URGENCY, group_lines
 from plasmatui.report.lines import Part, text_line
+from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.health import cells, folding
 from plasmatui.ui.health.lines import cell_lines, member_rows, replication_acts, service_rows
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes.columns import natural
 from plasmatui.ui.nodes.summary import workload_lines
+from plasmatui.ui.nodes.unit_log import failed_units
 from plasmatui.ui.screens.filtering import FilteringView
 from plasmatui.ui.screens.messages import (
     NodeRequested,
@@ -345,11 +348,19 @@ class HealthView(FilteringView):
     def action_journal(self) -> None:
         from plasmatui.ui.dialogs.journal import JournalDialog
 
-        services = self.context.store.services.get(self.grid.cursor_key or "")
-        if services is None or services.service(self.column) is None:
-            self.tell("the node's profile does not run this service", "warning")
+        store, name = self.context.store, self.grid.cursor_key or ""
+        if name not in store.nodes:
+            self.tell("no node is under the cursor", "warning")
             return
-        self.app.push_screen(JournalDialog(services.node, self.column))
+        service = store.services[name].service(self.column) if name in store.services else None
+        failed = failed_units(store.state(name))
+        refusal = self.context.disabled(BY_ID["nodes.journal"])
+        if service is not None and (service.status is not Health.OK or not failed or refusal):
+            self.app.push_screen(JournalDialog(name, self.column))
+        elif refusal:
+            self.tell(f"The node's whole journal {refusal}", "warning")
+        else:
+            self.app.push_screen(JournalDialog(name, failed=failed))
 
     def action_declared(self) -> None:
         if name := self.grid.cursor_key:

@@ -2,26 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
-from msgspec.structs import replace
-
-from plasmatui.model.judgement import judge
-from plasmatui.model.next_step import ByHand, NextStep
-from plasmatui.model.parts import Verdict
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.judgement import Fault, judge
+from plasmatui.model.next_step import ByHand, NextStep, Run
+from plasmatui.model.node import NodeState
+from plasmatui.model.parts import PartKind, Verdict
 from plasmatui.model.words import Health, Power
+from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.faults import by_finding, explained, explanation, faults_to_show, headlines, remarks_of
-from plasmatui.report.finding import of_node
+from plasmatui.report.finding import TO_FIX, of_node
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.majority import EFFECTS, QUORUM_LOST, voter_lines
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import fix_key, step_for, step_lines
+from plasmatui.ui.nodes.remedies import advice_lines, evidence_lines, fix_key, step_for, step_lines
 
 _SENTENCES = {
     "off": "The machine is off.",
     "drained": "The node is drained.",
-    "serves": "The node still serves.",
-    "runs": "The machine still runs.",
+    "serves": "The node is still serving.",
+    "runs": "The machine is still running.",
 }
 
 
@@ -42,44 +43,111 @@ def duty_of(context: Context, name: str) -> str:
     return "runs" if state.power.value is Power.ON and verdict is Verdict.NEEDS_PART else ""
 
 
-def fault_lines(context: Context, name: str, *, without: Collection[str] = (), whole: bool = False) -> list[TextLine]:
-    """Return all headlines and the next step before the first explanation, so that a low pane cuts off neither a part
-    with its serial number, nor the key.
+def fault_lines(
+    context: Context,
+    name: str,
+    *,
+    without: Collection[str] = (),
+    whole: bool = False,
+    is_low: bool = False,
+    journal: Sequence[TextLine] = (),
+) -> list[TextLine]:
+    """Return each fault with its evidence and its step.
 
-    `without`: the ids of findings that stand elsewhere. `whole`: with all evidence."""
-    state = context.store.state(name)
-    glyph = context.glyphs
-    now = context.clock()
+    Args:
+        without: the ids of the boot's findings, which are shown elsewhere along with the node's step.
+        whole: add the catalogue's definition and remedy, and all evidence.
+        is_low: put all headlines first, so that the pane cuts off no part and no serial number.
+        journal: the last log lines of the failed units.
+    """
+    state, glyph, now = context.store.state(name), context.glyphs, context.clock()
+    own_step = step_for(context, (name,))
+    shown_steps = [own_step] if without else []
+
+    def step_once(step: NextStep | None) -> list[TextLine]:
+        if step is None or step in shown_steps:
+            return []
+        shown_steps.append(step)
+        rest = in_pane(context, name, step)
+        return step_lines(rest, fix_key(context, name)) if step == own_step else advice_lines(rest)
+
     majority = next((each for each in context.problems[:1] if each.key == QUORUM_LOST and name in each.nodes), None)
     if majority is not None and not whole:
         without = {*without, *EFFECTS}
     groups = by_finding([fault for fault in faults_to_show(state) if fault.finding.id not in without])
-    silenced = by_finding(judge(state).silenced)
-    lines = [line for faults in groups + silenced for line in headlines(glyph, state, faults, now)]
-    if majority is not None and not whole:
-        lines.append(text_line((f" {glyph['error']} {majority.state}  ", "bold role-error"), (majority.subject, "")))
-        lines += voter_lines(majority, context.store.states)
-    if duty := duty_of(context, name):
-        lines.append(text_line((f"   {_SENTENCES[duty]}", "bold")))
-    step = step_for(context, (name,))
-    if groups or majority is not None:
-        lines += step_lines(step, fix_key(context, name), [finding.cause for finding in state.findings])
-    for index, faults in enumerate(groups + silenced if whole else groups):
+    of_journal = next((faults for faults in reversed(groups) if _is_of_units(faults[0])), None)
+    blocks: list[tuple[list[TextLine], list[TextLine]]] = []
+    for faults in groups:
         finding = of_node(faults[0].finding, name)
-        if index:
-            lines.append(text_line())
-        elif _is_the_advice(step) and not whole:
-            finding = replace(finding, remedy="")
-        lines += explanation(glyph, finding, now, whole=whole)
+        body = explanation(glyph, finding, now, whole=True) if whole else detail_lines(state, faults, now)
+        if faults is of_journal:
+            body += journal
+        if not blocks and (duty := duty_of(context, name)):
+            body.append(text_line((f"   {_SENTENCES[duty]}", "")))
+        if majority is None and own_step is not None:
+            body += step_once(context.situation.next_step(name, finding.id))
+        blocks.append((headlines(glyph, state, faults, now), body))
+    if majority is not None and not whole:
+        head = text_line((f" {glyph['error']} {majority.state}  ", "bold role-error"), (majority.subject, ""))
+        blocks.append(([head, *voter_lines(majority, context.store.states), *step_once(own_step)], []))
+    elif groups:
+        blocks.append(([], step_once(own_step)))
+    for faults in by_finding(judge(state).silenced):
+        body = explanation(glyph, of_node(faults[0].finding, name), now, whole=True) if whole else []
+        blocks.append((headlines(glyph, state, faults, now), body))
+    if is_low:
+        lines = [line for head, _ in blocks for line in head] + [line for _, body in blocks for line in body]
+    else:
+        lines = [line for head, body in blocks for line in (*head, *body)]
     for finding in remarks_of(state):
         if finding.id not in without:
             lines += explained(glyph, of_node(finding, name), now, whole=whole)
     return lines
 
 
-def _is_the_advice(step: NextStep | None) -> bool:
-    """Whether a step makes the catalogue's remedy needless. The recipe of a part says all that its remedy does."""
-    return bool(step.parts) if isinstance(step, ByHand) else step is not None
+def _is_of_units(fault: Fault) -> bool:
+    return fault.part is not None and fault.part.kind in (PartKind.UNIT, PartKind.SERVICE)
+
+
+def in_pane(context: Context, name: str, step: NextStep) -> NextStep:
+    """Return a step without what the node's pane shows anyway."""
+    if isinstance(step, Run) and name not in step.nodes:  # that of a missing voter, which has its own line
+        return below_fault(step, (step.basis.finding,))
+    if isinstance(step, ByHand) and name not in step.nodes:
+        return step
+    findings = [finding.id for finding in context.store.state(name).findings]
+    return below_fault(step, findings, [each.number for each in context.store.failed if each.row_of(name)])
+
+
+def detail_lines(state: NodeState, faults: Sequence[Fault], now: float) -> list[TextLine]:
+    """Return what stands between the headline of a finding and its step."""
+    text = fault_text(state, faults, now)
+    lines = [text_line((f"   {text.cause}", ""), hang=3)] if text.cause else []
+    lines += evidence_lines(text.evidence, cut=faults[0].part is None)
+    if text.fix:
+        lines.append(text_line((f"   {TO_FIX}: ", "role-busy"), (text.fix.replace("NODE", state.name), ""), hang=3))
+    return lines
+
+
+def dialog_lines(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
+    """Return the fault for the dialog of a step's command. The plan adds its own warnings, and the dialog of a retry
+    says why the operation has failed."""
+    command = step.then if isinstance(step, ByHand) else step
+    fact = step.fact if isinstance(step, ByHand) else step.why
+    evidence = step.basis.evidence
+    if command is not None and command.retry_of and command.retry_of == step.basis.operation:
+        fact, evidence = "", ()
+    elif step.basis.finding:
+        state = context.store.state(step.nodes[0])
+        if faults := [each for each in judge(state).faults if each.finding.id == step.basis.finding]:
+            text = fault_text(state, faults, context.clock())
+            fact = f"{fold(step.nodes)}: {text.fact}" if step.basis.is_same_fact else fact
+            evidence = evidence if evidence and len(step.nodes) > 1 else text.details
+    lines = [text_line((fact, "bold role-error"), hang=2)] if fact else []
+    lines += evidence_lines(evidence)
+    if isinstance(step, ByHand) and (advice := " ".join((*step.notes, step.what)).strip()):
+        lines.append(text_line((advice, "bold role-warning"), hang=2))
+    return tuple(lines)
 
 
 def shows_step(context: Context, name: str, without: Collection[str]) -> bool:

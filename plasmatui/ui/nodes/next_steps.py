@@ -14,6 +14,7 @@ from plasmatui.report.conditions import BROKEN, IMPAIRED, URGENT, Condition, Wor
 from plasmatui.report.operation import asks
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import label_of, step_for
+from plasmatui.ui.nodes.unit_log import failed_units
 
 Step = tuple[str, str]
 """The end of an action's id, and a word for it."""
@@ -56,6 +57,8 @@ def _steps(context: Context, name: str, work: Work | None) -> list[Step]:
     if is_at_work or condition in (Condition.WORKING, Condition.LOCKED):
         return [*_STEPS.get(condition, (_CANCEL,))]
     steps = [*_at_rest(state, condition, has_system=_has_system(context, state))]
+    if failed_units(state) and condition is not Condition.DOWN:
+        steps.insert(0, ("journal", "log"))
     if state.removed_from_raft:
         steps.insert(0, ("reprovision", "replace"))
     elif _REBOOT in steps and state.needs_reboot and condition not in IMPAIRED:

@@ -17,6 +17,7 @@ from plasmatui.ui.context import Context, context_of
 from plasmatui.ui.lines import Clicked, LinesPane, wrapped
 from plasmatui.ui.nodes import facts
 from plasmatui.ui.nodes.status_lines import status_lines
+from plasmatui.ui.nodes.unit_log import UnitLog
 from plasmatui.ui.screens.work import spawn
 from plasmatui.ui.state.store import Dirt, Topic
 from plasmatui.ui.terminal.pacing import repeat_in_background
@@ -56,6 +57,7 @@ class NodeDetail(Vertical):
         self._drawn = ("", "")
         self._history_drawn: object = None
         self._asked: set[Asked] = set()
+        self._unit_log = UnitLog(self, self._redraw)
         self.evidence = False
         self._queries = tuple(QUERIES)
         self._answers: dict[tuple[str, str], list[TextLine]] = {}
@@ -151,7 +153,7 @@ class NodeDetail(Vertical):
         elif self.tab == "status":
             self._ask_once(wire.AskTimeline(name))
             boots, size = self.context.store.boots.get(name, ()), (self.size.width, self.size.height)
-            lines = status_lines(self.context, name, boots, size, self.evidence)
+            lines = status_lines(self.context, name, boots, size, self.evidence, self._unit_log.lines(name))
             self.pane.set_lines(lines)
             if self.evidence or self.context.store.state(name).findings:
                 is_cut = sum(len(wrapped(line, self.size.width - 1)) for line in lines) > self.size.height

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from rich.cells import cell_len
 
 from plasmatui import units
-from plasmatui.model.next_step import ByHand, Wait
+from plasmatui.model.next_step import ByHand, Run, Wait
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST
 from plasmatui.report.problems import Problem, Source
@@ -87,13 +87,14 @@ def _detail(context: Context, problem: Problem) -> str:
 
 
 def _keys_for(context: Context, problem: Problem) -> str:
-    """A node's key is for its worst problem. The others need the list."""
+    """A node's key is for its worst problem, and for that node alone. Everything else needs the list."""
     key = context.keymap.first("nodes.retry")
     first = replace(problem, nodes=problem.nodes[:1])
-    is_nodes_own = label_of(step_for(context, first.nodes), problem.nodes) == label_of(
-        step_of_problem(context, first), problem.nodes
-    )
-    return key if is_nodes_own else f"{context.keymap.first('global.problems')} F"
+    own = step_for(context, first.nodes)
+    is_nodes_own = label_of(own, problem.nodes) == label_of(step_of_problem(context, first), problem.nodes)
+    command = own.then if isinstance(own, ByHand) else own
+    skips_nodes = isinstance(command, Run) and set(command.nodes) < set(problem.nodes) and problem.key != QUORUM_LOST
+    return key if is_nodes_own and not skips_nodes else f"{context.keymap.first('global.problems')} F"
 
 
 def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
@@ -106,10 +107,12 @@ def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
         return [[("  wait", "role-muted")]]
     if problem.source is Source.HELD:
         return [[(f"  {context.keymap.first('global.answer')}", _KEY), (" answer", "")]]
-    short = "check" if isinstance(step, ByHand) else step.name.removeprefix("ops ")
+    short = "help" if isinstance(step, ByHand) else step.name.removeprefix("ops ")
     # The others need something else. A sample of many nodes cannot say which those are.
     is_for_some = sample == problem.nodes and set(step.nodes) < set(sample)
     long = label_of(step, () if is_for_some else problem.nodes)
+    if isinstance(step, ByHand) and step.then is not None:  # without its doubt, it must not read as a recommendation
+        long, short = f"review {long}", "review"
     return [[(f"  {keys}", _KEY), (f" {label}", "")] for label in (long, short)]
 
 

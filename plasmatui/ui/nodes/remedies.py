@@ -10,7 +10,9 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
+from plasmatui.model.repairs import START_UNITS
 from plasmatui.model.retries import can_start_anew
+from plasmatui.report.fault_text import first_lines
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST
 from plasmatui.report.next_steps import RESCUE as RESCUE  # released under this module
@@ -87,35 +89,53 @@ def offered(step: ByHand) -> Run | None:
 def label_of(step: NextStep | None, obvious: Collection[str] = ()) -> str:
     """Return what `F` would do in a few words, "" if nothing. `obvious`: nodes that need not be named."""
     if isinstance(step, ByHand):
-        return "how to fix it" if (offer := offered(step)) is None else f"check, then {label_of(offer, obvious)}"
+        return "how to fix it" if (offer := offered(step)) is None else label_of(offer, obvious)
     if not isinstance(step, Run):
         return ""
     if step.name == RETRY:
         return "retry" if set(step.nodes) <= set(obvious) else f"retry {fold(step.nodes)}"
+    if step.order == START_UNITS:
+        return "start units" if set(step.nodes) <= set(obvious) else f"start units on {fold(step.nodes)}"
     if step.nodes and set(step.nodes) <= set(obvious):
         return " ".join((step.name, *step.options))
     return step.line
 
 
-def task_of(step: ByHand) -> str:
-    return step.what if step.then is None else f"{step.what} Then run `:{step.then.line}`."
+def evidence_lines(evidence: Sequence[str], *, cut: bool = False) -> list[TextLine]:
+    return [text_line((f"   {line}", ""), hang=5, cut=cut) for line in first_lines(evidence)]
 
 
-def step_lines(step: NextStep | None, key: str, known: Collection[str] = ()) -> list[TextLine]:
-    """Return a step below its fault. `key`: what does it, "" if no key does now. `known`: sentences shown nearby."""
+def step_lines(step: NextStep | None, key: str) -> list[TextLine]:
+    """Return a step below its fault. `key`: what does it, "" if no key does now."""
     if step is None:
         return []
-    if isinstance(step, Wait):
-        until = f" Wait, at most until {units.clock(step.until, zone=False)}." if step.until else ""
-        return [text_line((f"   {step.why}{until}", "bold"), hang=3)]
-    lines = []
-    if isinstance(step, ByHand) and not step.parts and not step.what.endswith(tuple(filter(None, known))):
-        lines.append(text_line((f"   {task_of(step)}", "bold"), hang=3))
-    if key:
+    lines = advice_lines(step)
+    command = step.then if isinstance(step, ByHand) else step
+    if key and not isinstance(step, Wait):
         lines.append(text_line((f"   {key}", "bold role-busy"), (f" {label_of(step)}", "bold"), hang=5))
-    elif isinstance(step, Run):
-        lines.append(text_line((f"   `:{step.line}`", "bold"), hang=5))
+    elif isinstance(command, Run):
+        lines.append(text_line((f"   `:{command.line}`", "bold"), hang=5))
     return lines
+
+
+def advice_lines(step: NextStep) -> list[TextLine]:
+    """Return what a step says, apart from its command."""
+    if isinstance(step, Run):
+        return [*_paragraph((step.why,), ""), *evidence_lines(step.basis.evidence)]
+    if isinstance(step, Wait):
+        until = f" Wait until {units.clock(step.until, zone=False)} at the latest." if step.until else ""
+        return _paragraph((step.why + until,), "bold")
+    return [
+        *_paragraph((step.fact,), ""),
+        *evidence_lines(step.basis.evidence),
+        *_paragraph(step.notes, ""),
+        *_paragraph((step.what, *step.hazards), "bold"),
+    ]
+
+
+def _paragraph(sentences: Sequence[str], style: str) -> list[TextLine]:
+    text = " ".join(filter(None, sentences))
+    return [text_line((f"   {text}", style), hang=3)] if text else []
 
 
 def fix_key(context: Context, node: str) -> str:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec.structs import replace
 
 from plasmatui import units
@@ -15,6 +17,7 @@ from plasmatui.report import boot as boot_report
 from plasmatui.report import glyphs, pipeline
 from plasmatui.report import operation as report
 from plasmatui.report.conditions import URGENT, condition_of
+from plasmatui.report.fault_text import fix_of
 from plasmatui.report.faults import explained
 from plasmatui.report.finding import of_node
 from plasmatui.report.glyphs import Glyphs
@@ -25,32 +28,41 @@ from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import whole_where_room, wrapped
 from plasmatui.ui.nodes import facts
-from plasmatui.ui.nodes.fault_lines import fault_lines, shows_step
-from plasmatui.ui.nodes.remedies import fix_key, label_of, step_for, step_lines
+from plasmatui.ui.nodes.fault_lines import fault_lines, in_pane, shows_step
+from plasmatui.ui.nodes.remedies import advice_lines, fix_key, label_of, step_for, step_lines
 from plasmatui.ui.operations.progress import last_work, parts_of
 
 ROOMY = 20
 """Lines from which on each stage of a boot and each step of an operation has its own."""
+LOW = 12
+"""Lines below which the headlines of all faults come before their evidence."""
 EVENTS_LEAST = 4
 _BLANK = text_line()
 
 
 def status_lines(
-    context: Context, name: str, boots: tuple[BootTimeline, ...], size: tuple[int, int], evidence: bool
+    context: Context,
+    name: str,
+    boots: tuple[BootTimeline, ...],
+    size: tuple[int, int],
+    evidence: bool,
+    journal: Sequence[TextLine] = (),
 ) -> list[TextLine]:
     """`size`: of the pane. `evidence`: show the log lines that prove findings and stages."""
     state, (width, height) = context.store.state(name), size
     short = height < ROOMY and not evidence
     step, key = step_for(context, (name,)), fix_key(context, name)
     way = label_of(step, (name,)) if key else ""
-    boot = boot_lines(context, boots, way, width, evidence, short=short) if boots else []
+    step = step and in_pane(context, name, step)
+    advice = advice_lines(step) if step is not None and state.holds_system else []
+    boot = boot_lines(context, boots, way, width, evidence, short=short, advice=advice) if boots else []
     of_boot = {finding.id for finding in boots[0].findings} if boots else set()
-    found = fault_lines(context, name, without=of_boot, whole=evidence)
+    found = fault_lines(context, name, without=of_boot, whole=evidence, is_low=height < LOW, journal=journal)
     last = last_work(context.store, name)
     of_operations = [each for each in context.problems if each.operation and name in each.nodes]
     failures = [line for each in of_operations for line in _operation_lines(context, each, name)]
     if not of_boot and not shows_step(context, name, of_boot):
-        failures[1:1] = step_lines(step, key) if failures or not state.operation else []
+        failures += step_lines(step, key) if failures or not state.operation else []
     found += failures
     listed = {each.operation for each in of_operations}
     told = last is not None and (last[1].error in of_boot or last[0].number in listed)
@@ -85,8 +97,8 @@ def _operation_lines(context: Context, problem: Problem, name: str) -> list[Text
         return explained(context.glyphs, problem.finding, context.clock())
     failure = next(each for each in context.store.failed if each.number == problem.operation)
     own = finding_of([row for row in failure.nodes if row.node == name], failure.number, failure.end)
-    if name in failure.went_back:  # the advice was written before the rollback
-        own = replace(own, remedy="")
+    has_rolled_back = name in failure.went_back  # the remedy was written before that
+    own = replace(own, remedy="" if has_rolled_back else fix_of(own))
     head = text_line((f" {problem.subject} {problem.state} ", "bold role-error"), (problem.scope, ""), cut=True)
     return [head, *explained(context.glyphs, own, context.clock())]
 
@@ -124,12 +136,19 @@ _SIGNS = {"done": ("ok", "ok"), "running": ("busy", "busy"), "failed": ("error",
 
 
 def boot_lines(
-    context: Context, boots: tuple[BootTimeline, ...], way: str, width: int, whole: bool, *, short: bool = False
+    context: Context,
+    boots: tuple[BootTimeline, ...],
+    way: str,
+    width: int,
+    whole: bool,
+    *,
+    short: bool = False,
+    advice: Sequence[TextLine] = (),
 ) -> list[TextLine]:
     """Return why the newest boot stopped, its stages on a time axis, then older boots.
 
     `way`: what the retry key does about a finding. `whole`: show the log lines that prove it all.
-    `short`: all stages in one line."""
+    `short`: all stages in one line. `advice`: the next step for its findings."""
     if not boots:
         return [text_line((" No boot seen yet.", "role-muted"))]
     (newest, *older), glyph, first = boots, context.glyphs, context.keymap.first
@@ -140,6 +159,8 @@ def boot_lines(
     lines = [text_line(*((head[0], head[2]) if short else head[:3]), *keys)]  # the stages say how far it came
     named = (of_node(finding, newest.node) for finding in newest.findings)
     found = [line for finding in named for line in explained(glyph, finding, context.clock(), whole=whole)]
+    if found:
+        found += advice
     if short:
         return [*lines, *found[:2], stage_strip(glyph, context.clock(), newest), *found[2:]]
     lines += found

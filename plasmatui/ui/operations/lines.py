@@ -14,6 +14,7 @@ from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState, Severity
 from plasmatui.report import glyphs, pipeline
 from plasmatui.report import operation as report
+from plasmatui.report.fault_text import below_fault
 from plasmatui.report.faults import explained
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import counts, is_held, order_text
@@ -185,4 +186,6 @@ def _next_step(context: Context, record: OperationRecord, node: NodeRecord) -> l
     if all(failure.number != record.number for failure in context.store.failed):
         return []
     step = step_for(context, (node.node,))
-    return [] if isinstance(step, Run) and step.name == RETRY else step_lines(step, key="")
+    if step is None or (isinstance(step, Run) and step.name == RETRY):
+        return []
+    return step_lines(below_fault(step, (node.error,), (record.number,)), key="")

@@ -27,7 +27,8 @@ from tests.unit.cli.served import DEAD, NODES, Served
 # --- nodes -----------------------------------------------------------------------------------------------------------
 DEAD_STEP = {
     "kind": "by-hand",
-    "text": "node04: The BMC does not answer. See `plasmatui help symptoms the-bmc-does-not-answer`.",
+    "text": "node04: BMC unreachable (the BMC does not answer). Check the BMC's network link and address. "
+    "See `plasmatui help symptoms the-bmc-does-not-answer`.",
     "recipe": "plasmatui help symptoms the-bmc-does-not-answer",
     "nodes": ["node04"],
     "parts": [],
@@ -41,7 +42,7 @@ def test_nodes_table(cli: Cli, engine: Served) -> None:
     header, *rows = (re.split(r"  +", line) for line in outcome.out.splitlines())
     assert header == ["NODE", "POWER", "STATE", "TIME", "FINDINGS", "DETAIL"], "only columns that say something"
     assert [*rows[3][:3], rows[3][4]] == ["node04", "unknown", "BMC unreachable", "bmc-unreachable"]
-    assert outcome.err == f"Next: node04: BMC unreachable (the BMC does not answer). See `{DEAD_STEP['recipe']}`.\n"
+    assert outcome.err == f"Next: {DEAD_STEP['text']}\n"
 
 
 def test_nodes_json(cli: Cli, engine: Served) -> None:

@@ -78,7 +78,7 @@ def test_step_of_a_machine_that_is_off_waits_for_its_bmc_and_then_has_its_word()
     off = node("n1", "power-lost", power=PowerState(Power.OFF, since=NOW - 5))
     assert gist(site(off).next_step("n1")) == "wait"
     for reasons, words in (((), "does not say why"), ((OffReason.HEAT,), "it overheated")):
-        assert words in site(replace(off, why_off=WhyOff(reasons))).next_step("n1").what
+        assert words in step_text(site(replace(off, why_off=WhyOff(reasons))).next_step("n1"))
 
 
 def test_printed_command_for_a_silent_service_names_its_evidence(capfd):
@@ -103,7 +103,7 @@ def test_repair_that_has_not_helped_is_followed_by_a_person_and_never_by_a_power
     declined = Attempt("recover", 200.0, False, Cause.BOOT, "it runs", operation=7)
     step = site(stuck(attempts=(declined,))).next_step("n1")
     assert (step.recipe, step.then.line) == (repairs.RESCUE, "recover n1")
-    assert "`plasmatui ops show 7` says why" in step.what
+    assert "`plasmatui ops show 7` says why" in step_text(step)
 
 
 def test_attempt_counts_only_against_its_own_cause():
@@ -135,9 +135,9 @@ def test_nodes_that_fell_silent_together_have_one_step_that_names_what_they_shar
     entries = {name: Node(name, rack="r1", production_ip=f"10.0.1.{name[1]}") for name in states}
     (step,) = Situation(states, (), {}, (), NOW, entries).steps()
     assert (step.nodes, step.recipe, step.then) == (("n1", "n2"), repairs.TOGETHER, None)
-    assert "They share the rack r1 and the address range 10.0.1.0/24. Their BMCs answer. Check" in step.what
+    assert "They share the rack r1 and the address range 10.0.1.0/24. Their BMCs answer. Check" in step_text(step)
     del states["n3"]
-    assert "this host's own link" in Situation(states, (), {}, (), NOW, entries).steps()[0].what
+    assert "this host's own link" in step_text(Situation(states, (), {}, (), NOW, entries).steps()[0])
 
 
 def test_lost_disk_comes_before_the_service_and_the_unit_above_it():
@@ -250,7 +250,7 @@ def test_voters_that_the_guard_protects_have_one_step_whose_override_is_a_person
     needed = [node(name, "quorum-lost", finding, plan_checks=GUARDED) for name in ("n1", "n2")]
     (step,) = site(*needed, node("n3", "quorum-lost")).steps()
     assert step.then.line == "recover 'n[1-2]' --override-quorum lab"
-    assert "etcd would be left with 1 of 3 voters" in step.what
+    assert "etcd would be left with 1 of 3 voters" in step_text(step)
 
 
 def test_restart_after_work_by_hand_has_the_override_that_it_needs():
@@ -259,7 +259,7 @@ def test_restart_after_work_by_hand_has_the_override_that_it_needs():
     assert [step.line for step in site(state).commands()] == ["boot n1 --disk"]
     step = site(state).next_step("n1")
     assert step.then.line == "boot n1 --disk --override kubernetes"
-    assert "the API server does not answer" in step.what
+    assert "the API server does not answer" in step_text(step)
 
 
 def test_voter_needs_no_override_if_another_one_is_only_off():
@@ -272,7 +272,7 @@ def test_voter_needs_no_override_if_another_one_is_only_off():
 def test_wipe_is_never_retried_on_a_node_that_still_holds_its_system(kind):
     step = site(node("n1"), failed=(failure(kind),)).next_step("n1")
     assert (type(step), step.then) == (ByHand, None)
-    assert f"Retry operation 7 ({kind}) only if" in step.what
+    assert "Retry only if" in step_text(step)
     blank = node("n1", "kernel-missing", holds_system=False, stage=STOPPED)
     assert site(blank, failed=(failure(kind),)).next_step("n1").line == "ops retry 7"
 
@@ -281,13 +281,13 @@ def test_rented_server_that_a_failed_installation_has_left_in_the_installer_is_r
     state = node("n1", "in-installer", stage=StageState(Stage.INSTALLER_UP, 1.0, outcome="installer-up"))
     entries = {"n1": Node("n1", outside_address="203.0.113.7")}
     step = Situation({"n1": state}, (), {}, (failure("install"),), NOW, entries).next_step("n1")
-    assert (step.what.endswith("reset it at its hoster."), step.then) == (True, None)
+    assert (step.what.endswith("reset it in the provider's control panel."), step.then) == (True, None)
 
 
 def test_installer_that_a_failed_installation_has_left_is_not_taken_for_a_persons():
     state = node("n1", "in-installer", stage=StageState(Stage.INSTALLER_UP, 1.0, outcome="installer-up"))
     step = site(state, failed=(failure("install", "install-unreachable"),)).step_after(7)
-    assert (step.what.startswith("Operation 7 (install) has failed"), step.then.line) == (True, "recover n1")
+    assert (step.fact.startswith("Operation 7 (install) has failed"), step.then.line) == (True, "recover n1")
 
 
 def test_cause_that_a_retry_would_meet_again_is_removed_by_hand_first():
@@ -299,7 +299,7 @@ def test_cause_that_a_retry_would_meet_again_is_removed_by_hand_first():
     ):
         step = site(state, failed=(failure(kind, error),)).step_after(7)
         assert isinstance(step, ByHand)
-        assert ("`plasmatui ops show 7`" in step.what, step.then.line) == (True, "ops retry 7")
+        assert ("Fix the cause." in step_text(step), step.then.line) == (True, "ops retry 7")
 
 
 @pytest.mark.parametrize(
@@ -338,8 +338,8 @@ def test_step_after_a_failed_operation_follows_from_where_the_node_is():
     ("wipe", "holds_system", "expected"),
     [
         (PhaseState.SKIPPED, False, "Run `plasmatui provision n1 --image http://files/a.iso`."),
-        (PhaseState.SKIPPED, True, "Wait for its end: `plasmatui ops follow 7`."),
-        (PhaseState.DONE, False, "Wait for its end: `plasmatui ops follow 7`."),
+        (PhaseState.SKIPPED, True, "Wait for it to finish: `plasmatui ops follow 7`."),
+        (PhaseState.DONE, False, "Wait for it to finish: `plasmatui ops follow 7`."),
     ],
 )
 def test_blank_node_need_not_wait_for_the_others_of_its_failed_provisioning(wipe, holds_system, expected):
@@ -363,14 +363,14 @@ def test_node_that_has_lost_its_storage_in_a_reboot_is_not_simply_undrained():
 def test_step_says_both_why_a_machine_is_off_and_that_switching_it_on_has_failed():
     tried = Attempt("power on", 200.0, False, Cause.POWER, operation=7)
     off = node("n1", "power-lost", power=OFF, why_off=WhyOff((OffReason.HEAT,)), attempts=(tried,))
-    what = site(off).next_step("n1").what
+    what = step_text(site(off).next_step("n1"))
     assert (what.count("overheated"), "`power on` has not helped" in what) == (1, True)
 
 
 @pytest.mark.parametrize("kind", ["update", "rollback"])
 def test_change_that_has_failed_on_both_systems_is_not_retried_once_the_node_serves_again(kind):
     step = site(node("n1"), failed=[failure(kind, not_back=("n1",))]).next_step("n1")
-    assert (gist(step), "so has the return" in step_text(step)) == ("by hand", True)
+    assert (gist(step), "rollback of n1 failed too" in step_text(step)) == ("by hand", True)
     assert site(node("n1"), failed=[failure(kind)]).next_step("n1").name == "ops retry"
 
 
@@ -453,7 +453,7 @@ def test_retry_is_a_command_only_if_it_finishes_work_whose_cause_was_seen_to_be_
 def test_undrain_is_a_command_only_if_the_cause_is_gone_or_undrain_checks_it(failed, known, is_proposed):
     step = site(node("n1", flags=("cordoned",), **known), failed=failed).next_step("n1")
     assert gist(step) == ("undrain n1" if is_proposed else "by hand, undrain n1")
-    assert ("ops show 7" in step_text(step)) is not is_proposed
+    assert ("Fix the cause." in step_text(step)) is not is_proposed
     assert ("a.service" in step_text(step)) is ("units_down" in known)
 
 
@@ -465,17 +465,17 @@ def test_node_in_an_install_loop_runs_the_installer_only_once_that_is_up(state):
 
 def test_retry_for_afterwards_names_what_speaks_against_it():
     failed = [failure("update", "timeout")]
-    assert "has staged a system" in site(node("n1", is_staged=True), failed=failed).next_step("n1").what
+    assert "has staged a system" in step_text(site(node("n1", is_staged=True), failed=failed).next_step("n1"))
     guarded = site(node("n1", plan_checks=(replace(GUARDED[0], command="ops retry 7"),)), failed=failed)
     assert [each.line for each in guarded.commands()] == ["ops retry 7"]
-    assert "would be refused: etcd would be left" in guarded.next_step("n1").what
+    assert "would be refused: etcd would be left" in step_text(guarded.next_step("n1"))
 
 
 def test_step_for_a_missing_voter_is_the_same_on_each_node():
     off = node("n1", "quorum-lost", "power-lost", "storage-missing", **LOST_MAINS)
     situation = site(off, node("n2", "quorum-lost"))
     assert situation.next_step("n2") == situation.next_step("n1")
-    assert situation.next_step("n2").what.count("has lost a file system") == 1
+    assert step_text(situation.next_step("n2")).count("has lost a file system") == 1
 
 
 def test_node_that_an_operation_could_not_reach_is_brought_back_before_its_parts():
@@ -493,7 +493,7 @@ def test_failed_reboot_is_not_retried_while_another_system_would_boot():
 
 def test_locked_node_needs_its_owner_first():
     step = site(node("n1", "power-lost", **LOST_MAINS, lock=NodeLock("anna", 1, "", 0.0))).next_step("n1")
-    assert "anna has locked n1" in step.what
+    assert "anna has locked n1" in step_text(step)
     assert step.then.line == "power on n1"
 
 
@@ -583,7 +583,7 @@ def test_retry_is_no_step_of_a_node_that_needs_another_one_first():
     blank = [node(name, holds_system=False) for name in ("n1", "n2")]
     steps = site(*blank, failed=[replace(failure("provision"), nodes=rows)]).steps()
     assert [(step.nodes, gist(step)) for step in steps] == [((name,), "by hand, ops retry 7") for name in ("n1", "n2")]
-    assert "also takes n1" in steps[1].what
+    assert "also includes n1" in step_text(steps[1])
 
 
 def test_step_after_an_operation_is_not_that_of_another():
@@ -636,7 +636,7 @@ def test_question_and_hold_name_only_the_nodes_that_wait():
 def test_failed_command_shows_its_own_last_lines_and_is_never_repeated_by_itself():
     rows = tuple(NodeRecord(name, OperationState.FAILED, error=name, evidence=(f"of {name}",)) for name in ("n2", "n1"))
     failed = replace(failure("reboot", runs_command=True), nodes=rows)
-    assert "Its last lines: of n1." in site(node("n1"), failed=(failed,)).next_step("n1").what
+    assert "of n1)." in step_text(site(node("n1"), failed=(failed,)).next_step("n1"))
     assert error_on("n1", failed) == "n1"
 
 
@@ -708,4 +708,4 @@ def test_retry_that_has_failed_names_the_cluster_in_which_a_drained_node_is_not_
     workloads = (WorkloadFacts("kubernetes", NOW, ready=False), WorkloadFacts("ceph", NOW))
     state = node("n1", expected=Expected.DRAINED, facts=NodeFacts(workloads=workloads))
     step = site(state, failed=(failure("recover", is_retry=True),)).next_step("n1")
-    assert (step.parts, step.what.endswith("n1 is not ready in kubernetes.")) == (("kubernetes",), True)
+    assert (step.parts, "n1 is not ready in kubernetes." in step.notes) == (("kubernetes",), True)

@@ -1,0 +1,151 @@
+"""A fault as fact, evidence and next step, each once. The node pane, dialogs, commands and alerts all use this.
+
+A step is complete by itself, because JSON shows it alone. Its `Basis` says which finding or operation it quotes, so
+that `below_fault` can leave out what a view has already shown.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui import units
+from plasmatui.model.evidence import OF_SERVICES
+from plasmatui.model.failed import RUN_FAILED, RUN_LEFT_PROCESSES
+from plasmatui.model.health import IN_INSTALLER, POWER_LOST, machine_word
+from plasmatui.model.judgement import Fault
+from plasmatui.model.next_step import Basis, NextStep, Run, Wait
+from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.parts import PartKind
+from plasmatui.model.power_report import PowerRecord
+from plasmatui.model.repairs import ACTIONS
+from plasmatui.model.why_off import WhyOff
+from plasmatui.model.words import without_node
+from plasmatui.report.faults import fault_words, serials_of
+from plasmatui.report.finding import SHOWN, gist
+
+_LAST_RELATIVE_STAMP: Final = 0x20000000
+"""Timestamps up to this value count from the BMC's start (IPMI 2.0, section 37.1)."""
+
+
+@dataclass(frozen=True)
+class FaultText:
+    """The faults of one finding on one node.
+
+    Attributes:
+        fact: a few words, as on the node's tile.
+        cause: what we have concluded from log lines, as for a failed boot. Empty for a fault that monitoring reads.
+        evidence: what the machine has reported.
+        fix: the finding's remedy, unless the next step replaces it.
+    """
+
+    fact: str
+    cause: str
+    evidence: tuple[str, ...]
+    fix: str
+
+    @property
+    def details(self) -> tuple[str, ...]:
+        """What follows the fact where there is no room for log lines."""
+        return (self.cause,) if self.cause else self.evidence
+
+
+def fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> FaultText:
+    """`faults`: those of one finding. With `now`, an old reading begins with its age."""
+    finding = faults[0].finding
+    fact = f"{fault_words(state, faults)} {serials_of(faults)}".rstrip()
+    fix = fix_of(finding)
+    is_of_bmc = finding.id in (state.bmc.finding, state.console.finding)
+    if not (finding.id in ACTIONS or finding.subjects or machine_word(finding.id) or is_of_bmc):
+        log_lines = (": ".join(filter(None, gist(line))) for line in finding.evidence[:SHOWN])
+        return FaultText(fact, finding.cause, tuple(dict.fromkeys(log_lines)), fix)
+    lines = [line for fault in faults for line in _evidence(state, fault, now, is_alone=len(faults) == 1)]
+    if finding.id in OF_SERVICES:
+        lines[:0] = (f"{unit}: {ending}" for unit, ending in state.units_down.endings)
+    return FaultText(fact, "", tuple(dict.fromkeys(lines)), fix)
+
+
+def fix_of(finding: Finding) -> str:
+    """Return the remedy of a finding or a failed operation, or "" if its next step replaces it."""
+    return "" if finding.id in ACTIONS or finding.id in (RUN_FAILED, RUN_LEFT_PROCESSES) else finding.remedy
+
+
+def _evidence(state: NodeState, fault: Fault, now: float, *, is_alone: bool) -> tuple[str, ...]:
+    """`is_alone`: the fact names this fault's part, and no other."""
+    part = fault.part
+    if fault.finding.id == POWER_LOST:
+        return _why_off(state.why_off)
+    if fault.finding.id == IN_INSTALLER:
+        return ()
+    if part is None or not fault.evidence:
+        return tuple(without_node(line, state.name) for line in fault.evidence)
+    if part.kind is PartKind.UNIT and part.ending:
+        fault = replace(fault, evidence=(part.ending if is_alone else f"{part.name}: {part.ending}",))
+    return (fault.describe(now),)
+
+
+def short_detail(state: NodeState, faults: Sequence[Fault]) -> str:
+    """Return the first detail for a single line, without the name and the path of a part that the fact has named."""
+    part = faults[0].part
+    if part is not None and part.kind is PartKind.UNIT:
+        return part.ending
+    detail = next(iter(fault_text(state, faults).details), "")
+    if part is None:
+        return detail
+    if part.serial:
+        detail = re.sub(rf" \([^()]*{re.escape(part.serial)}[^()]*\)", "", detail)
+    return detail.removeprefix(f"{part.name}: ").removeprefix(f"{part.short_name}: ")
+
+
+def _why_off(why_off: WhyOff | None) -> tuple[str, ...]:
+    if why_off is None:
+        return ()
+    is_named_by_fact = len(why_off.reasons) == 1 and (why_off.is_dangerous or why_off.has_only_lost_mains)
+    return bmc_lines(why_off) or (() if is_named_by_fact else (why_off.sentence(),))
+
+
+def bmc_lines(why_off: WhyOff) -> tuple[str, ...]:
+    """Quote the event log records and chassis flags that show why a machine is off."""
+    lines = [_record_line(record) for record in why_off.records]
+    if why_off.flags:
+        lines.append(f"BMC chassis status: {', '.join(why_off.flags)}")
+    return tuple(lines)
+
+
+def _record_line(record: PowerRecord) -> str:
+    if record.stamp is None or record.stamp <= _LAST_RELATIVE_STAMP:
+        return f"BMC event log: {record.text}"
+    return f"BMC {units.clock(record.stamp)} {record.text}"
+
+
+def below_fault(step: NextStep, findings: Collection[str] = (), operations: Collection[int] = ()) -> NextStep:
+    """Return a step without what a view already shows of these findings and failed operations."""
+    if isinstance(step, Wait):
+        return step
+    basis = step.basis
+    if not ((basis.finding and basis.finding in findings) or (basis.operation and basis.operation in operations)):
+        return step
+    if not basis.is_same_fact:
+        return replace(step, basis=Basis())
+    if isinstance(step, Run):
+        return replace(step, why="", basis=Basis())
+    return replace(step, fact="", basis=Basis())
+
+
+def first_lines(evidence: Sequence[str]) -> tuple[str, ...]:
+    """Return the first few lines, and count the others."""
+    if len(evidence) <= SHOWN + 1:
+        return tuple(evidence)
+    return (*evidence[:SHOWN], f"and {len(evidence) - SHOWN} more")
+
+
+def with_evidence(fact: str, evidence: Sequence[str]) -> str:
+    """Return both as one sentence. Backticks are replaced, so that a machine's text cannot pose as our command."""
+    if not evidence:
+        return fact
+    quoted = "; ".join(line.removesuffix(".") for line in first_lines(evidence)).replace("`", "'")
+    return f"{fact.removesuffix('.')} ({quoted})."

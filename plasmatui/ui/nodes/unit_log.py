@@ -1,0 +1,99 @@
+"""The last journal lines of a node's failed units, for the node pane."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Callable
+from time import monotonic
+from typing import Final
+
+from textual.widget import Widget
+
+from plasmatui.client import EngineError, EngineUnreachableError
+from plasmatui.model import wire
+from plasmatui.model.access import role_of_request
+from plasmatui.model.evidence import accepts_login
+from plasmatui.model.judgement import judge
+from plasmatui.model.node import NodeState
+from plasmatui.model.parts import PartKind
+from plasmatui.report.lines import TextLine, text_line
+from plasmatui.ui.context import Context, context_of
+
+SHOWN: Final = 3
+FETCHED: Final = 30
+"""systemd adds several lines of its own to each failure."""
+
+INTERVAL: Final = 30.0
+AFTER_ERROR: Final = 600.0
+"""Seconds between two readings. By default, fail2ban bans a host after five refused logins in ten minutes."""
+
+DELAY: Final = 0.3
+"""Seconds for which a node must stay selected, so that moving across a rack does not log in to every node."""
+
+_ENTRY: Final = re.compile(r"\d\S+ \S+ (?P<program>[^\s\[:]+)(?:\[\d+\])?: (?P<message>.*)")
+
+
+def failed_units(state: NodeState) -> tuple[str, ...]:
+    parts = (fault.part for fault in judge(state).faults if fault.part is not None)
+    names = [part.name for part in parts if part.kind is PartKind.UNIT]
+    return tuple(dict.fromkeys((*names, *state.units_down.failed, *state.units_down.crashing)))
+
+
+async def fetch_journal(context: Context, request: wire.AskJournal) -> wire.Journal:
+    """An error becomes the `problem` of an empty journal."""
+    try:
+        reply = await context.link.ask(request)
+    except EngineError as error:
+        return wire.Journal(request.units, (), error.problem.message)
+    except EngineUnreachableError as error:
+        return wire.Journal(request.units, (), str(error))
+    assert isinstance(reply, wire.Journal)
+    return reply
+
+
+def last_messages(journal: wire.Journal) -> list[str]:
+    """Return the last output of the units' programs, or systemd's own messages if they have printed nothing."""
+    entries = [entry for line in journal.lines if (entry := _ENTRY.match(line))]
+    of_programs = [entry for entry in entries if entry["program"] != "systemd"]
+    template = r"\g<program>: \g<message>" if len(journal.units) > 1 else r"\g<message>"
+    newest_first = dict.fromkeys(entry.expand(template) for entry in reversed(of_programs or entries))
+    return list(newest_first)[:SHOWN][::-1]
+
+
+class UnitLog:
+    """Keeps the lines of the node that a pane shows. `on_change` redraws that pane."""
+
+    def __init__(self, pane: Widget, on_change: Callable[[], None]) -> None:
+        self._pane = pane
+        self._on_change = on_change
+        self._request: wire.AskJournal | None = None
+        self._journal = wire.Journal((), ())
+        self._due = 0.0
+
+    def lines(self, name: str) -> list[TextLine]:
+        """Return the lines that are known, and fetch new ones if they are due."""
+        context = context_of(self._pane)
+        state = context.store.state(name)
+        request = wire.AskJournal(name, units=failed_units(state), lines=FETCHED)
+        is_readable = accepts_login(state) and context.store.past is None and context.store.link.online
+        if not (request.units and is_readable and context.role.covers(role_of_request(request))):
+            self._request = None
+            return []
+        if request != self._request:
+            self._request, self._journal, self._due = request, wire.Journal((), ()), 0.0
+        if monotonic() >= self._due:
+            self._due = float("inf")
+            self._pane.run_worker(self._fetch(request), name=f"journal {name}", group="unit-log", exclusive=True)
+        lines = [text_line((f"   {message}", ""), hang=5, cut=True) for message in last_messages(self._journal)]
+        if self._journal.problem:
+            lines.append(text_line((f"   {self._journal.problem}", "role-warning"), hang=3))
+        return lines
+
+    async def _fetch(self, request: wire.AskJournal) -> None:
+        await asyncio.sleep(DELAY)
+        if request != self._request:
+            return
+        self._journal = await fetch_journal(context_of(self._pane), request)
+        self._due = monotonic() + (AFTER_ERROR if self._journal.problem else INTERVAL)
+        self._on_change()
