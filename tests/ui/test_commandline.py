@@ -9,7 +9,9 @@ from rich.cells import cell_len
 from textual import events
 
 from plasmatui.model import wire
+from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.command_line import CommandLine
+from plasmatui.ui.dialogs.finder import score
 from plasmatui.ui.terminal import clipboard
 from plasmatui.ui.terminal.ascii_filter import to_ascii
 from tests.ui.fake import FakeWorld
@@ -306,3 +308,22 @@ async def test_the_prompt_says_which_nodes_a_line_without_any_is_for(cockpit, li
         await ui.press(*marks, "colon")
         await ui.type(line)
         await ui.settle(lambda: hint in ui.text() if hint else " For " not in ui.text())
+
+
+async def test_reboot_dialog_offers_its_last_command_only_on_request(cockpit):
+    async with cockpit() as ui:
+        await ui.press("P", "b", "x", "l", "s", "tab", "escape", "P", "b")
+        assert ui.dialog.order().run == ""
+        await ui.press("x", "tab")
+        assert ui.dialog.order().run == "ls"
+        await ui.press("escape", "P", "b", "colon")
+        await ui.settle(lambda: ui.main.prompt.is_open)
+        assert "--run" not in ui.text()
+
+
+@pytest.mark.parametrize(
+    ("words", "name"), [("event log", "sel"), ("reset bmc", "restart-bmc"), ("serial number", "inventory")]
+)
+def test_finder_knows_the_usual_terms_for_bmc_commands(words, name):
+    actions = (each for each in ACTIONS if each.scope in ("nodes", "global"))
+    assert max(actions, key=lambda action: score(words.split(), action)).word == f"{name} SET"

@@ -170,6 +170,11 @@ class ActDialog(OrderDialog):
 
     def _edit_command(self, command: Command, *, is_edited: bool) -> None:
         """No plan is shown meanwhile, since it would be that of another command."""
+        if command.field.command:
+            self.context.last_command = command.field.command
+        elif is_edited:  # only on request, so that a plain reboot never repeats a command
+            command.field.text = self.context.last_command
+            command.field.select_all()
         command.is_edited = command.field.can_focus = is_edited
         self.say("")
         self._changed()
@@ -273,8 +278,6 @@ class ActDialog(OrderDialog):
         """Return the flags of the chosen order whose values have to be typed."""
         declared = (setting.options[0] for setting in (settings(self._kind) if self._kind is not None else ()))
         typed = [option for option in declared if option.flags and option.value and not option.keys]
-        if (command := self._chosen_command) is not None and not command.field.command:
-            typed.insert(0, command.declared)
         return [option.flags.split(",")[-1] for option in typed]
 
     def more_options(self) -> list[Unit]:
@@ -300,9 +303,11 @@ class ActDialog(OrderDialog):
         if self._chosen_command is not None and (order := self.order()) is not None:
             words = command_line(order, fold(self.targets))  # the typed command must not get lost
         line = words if self.plan is None else self.plan.cli.removeprefix("plasmatui ")
+        if command is None:  # the other flags of a reboot are rare, and would take the next option as their value
+            line = f"{line} {flags[0]}"
         below = self.app.screen_stack[-2]
         self.cancel()
-        below.post_message(CommandRequested(f"{line} {flags[0]} "))
+        below.post_message(CommandRequested(f"{line} "))
         return True
 
     def order(self) -> BaseOrder | None:
