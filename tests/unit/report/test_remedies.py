@@ -21,7 +21,7 @@ BY_HAND = {
     "power cycle": {"other-system", "shutdown-hangs"},  # after a look at the console
     "power off": {"power-lost"},  # says that it is meant to be off
     "undrain": {"drain-ended", "not-nixos"},
-    "reboot": {"activation-failed", "not-nixos"},
+    "reboot": {"activation-failed", "not-nixos", "run-left-processes"},
 }
 """The findings in which a command is a part of the work by hand, which no next step would propose."""
 
