@@ -35,8 +35,10 @@ _SCRIPT: Final = (
     'timeout "$interval" cat; [ $? = 124 ] || exit 0; rounds=$((rounds - 1)); done'
 )
 
-_SKIPPED: Final = r"^0$| - (overlay|nsfs) |/kubelet/(pods|plugins)/| /(dev|proc|sys|run|snap)/\S* r[ow]|finish=|bitmap:"
-"""Lines that change all the time, and are not worth sending: containers' mounts, and the progress of md."""
+_SKIPPED: Final = (
+    "^([^ ]+ ){4}/(dev|proc|sys|run|snap)/| - (overlay|nsfs) |/kubelet/(pods|plugins)/|finish=|bitmap:|^0$"
+)
+"""Lines that are not worth sending: containers' mounts, the progress of md, and an ext4 without errors."""
 
 _MOUNT_PREFIX: Final = "/proc/self/mountinfo:"
 _OF_DISKS: Final = re.compile(r"/proc/mdstat:(?:md|.*\[[U_]+\])|/proc/spl/|/sys/fs/")

@@ -52,6 +52,19 @@ def test_only_changes_that_may_decide_a_finding_count(before, after, changed):
     assert snapshot.update(after.encode(), ["ignored"]) == changed
 
 
+def test_real_grep_keeps_disks_and_arrays_and_drops_the_noise():
+    kept = [ROOT, DATA, AUTOMOUNT, "md0 : active raid1 sdb[1](F) sda[0]", "  9 blocks [2/1] [U_]", "DEGRADED", "1700"]
+    noise = [
+        "30 21 0:50 / /run/user/1000 rw - tmpfs tmpfs rw",
+        "31 21 0:51 / /data/docker/a/merged rw - overlay overlay rw",
+        "      [>....]  recovery =  1.0% (1/9) finish=9.0min speed=9K/sec",
+        "0",
+    ]
+    pattern = probe_argv(5, ())[-1]
+    output = subprocess.check_output(["grep", "-avE", pattern], input="\n".join(kept + noise), text=True)
+    assert output.splitlines() == kept
+
+
 class Node:
     node = "n1"
 

@@ -137,5 +137,7 @@ def test_probe_shows_faults_and_ends_with_its_connection(container):
     lab.wait_for(lambda: "disk-full" not in findings(), "its repair")
     container.ssh("systemd-run --unit=db-backup false")
     lab.wait_for(lambda: "unit-warning" in findings(), "the failed unit")
+    container.ssh("mkdir /run/b; mount --bind /srv/data /run/b; mount --options-mode ignore -o remount,ro /run/b")
+    lab.wait_for(lambda: "file-system-failed" in findings(), "the read-only file system")
     assert container.plasmatui("engine", "stop") == 0
     lab.wait_for(lambda: not probe_runs(), "the end of the probe")

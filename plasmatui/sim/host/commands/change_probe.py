@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 import time
 
 from plasmatui.sim.host.backup_unit import update_backup_unit
@@ -18,9 +19,10 @@ NAME = "plasmatui-probe"
 
 async def run(call: Call, arguments: list[str]) -> int:
     interval, rounds, paths = float(arguments[0]), int(arguments[1]), arguments[3:]
+    skipped = re.compile(arguments[2])
     printed: dict[str, list[str]] = {}
     for _ in range(rounds):
-        sections = _sections(call.host, paths)
+        sections = _sections(call.host, skipped, paths)
         for name, lines in sections.items():
             if printed.get(name) != lines:
                 call.write("\n".join((*lines, f"{name}\0")).encode())
@@ -33,13 +35,15 @@ async def run(call: Call, arguments: list[str]) -> int:
     return 0
 
 
-def _sections(host: Host, paths: list[str]) -> dict[str, list[str]]:
+def _sections(host: Host, skipped: re.Pattern[str], paths: list[str]) -> dict[str, list[str]]:
     update_backup_unit(host)
     files = {"/proc/self/mountinfo": mountinfo(host), "/proc/mdstat": mdstat(host) if host.disks else ""}
     units = (unit for unit in host.units.all() if unit.state in (UnitState.FAILED, UnitState.ACTIVATING))
     asked = (mount for mount in mounts(host) if mount.target in paths)
     return {
-        "kernel": [f"{path}:{line}" for path, text in files.items() for line in text.splitlines()],
+        "kernel": [
+            f"{path}:{line}" for path, text in files.items() for line in text.splitlines() if not skipped.search(line)
+        ],
         "units": [f"{unit.name} loaded {unit.state} {unit.substate} {unit.description}" for unit in units],
         "space": [f"{mount.size} {mount.size - mount.used} 0 0 {mount.target}" for mount in asked],
     }
