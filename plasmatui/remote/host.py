@@ -16,6 +16,7 @@ import asyncssh
 
 from plasmatui.base import sent
 from plasmatui.base.quoting import for_login_shell
+from plasmatui.base.routing import source_towards
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
 from plasmatui.model.facts import BOOT_ID as BOOT_ID  # released under this module
 from plasmatui.remote import files
@@ -309,6 +310,15 @@ class Host:
     def disconnect(self) -> None:
         """Close the connection when its last program has ended. The next program opens a new one."""
         self._retire()
+
+    def disconnect_if_rerouted(self) -> None:
+        """Same as `disconnect`, if this host's address has changed. Keepalives take a minute to notice that."""
+        if self._link is None:
+            return
+        own, peer = map(self._link.connection.get_extra_info, ("sockname", "peername"))
+        source = source_towards(peer[0]) if peer else None
+        if source is not None and str(source) != own[0]:
+            self._retire()
 
     def move(self, target: Target) -> None:
         """Connect to another address from now on. Running programs continue over the old connection, which closes

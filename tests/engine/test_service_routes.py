@@ -48,7 +48,7 @@ class Network:
     def system(self, node):
         target = target_of(self.inventory, node, Role.SYSTEM)
         via = host_target(target.jump, "root", "") if target.jump else None
-        return SimpleNamespace(target=replace(target, via=via), run=self._run)
+        return SimpleNamespace(target=replace(target, via=via), run=self._run, disconnect_if_rerouted=lambda: None)
 
     async def _run(self, argv, **_):
         ruleset = f"table inet nixos-fw {{\n\tchain input-allow {{\n\t\t{self.rules}\n\t}}\n}}\n"

@@ -64,7 +64,7 @@ def wait_until_healthy(plasmatui):
         health = plasmatui("health")
         return health.code == 0 and "3/3 voters" in health.text and "unknown" not in health.text
 
-    until(is_healthy, "all services to answer", 40)
+    until(is_healthy, "all services to answer")
 
 
 def test_host_in_its_own_vlan_is_admitted_but_its_neighbours_are_not(etcd):
@@ -75,13 +75,13 @@ def test_host_in_its_own_vlan_is_admitted_but_its_neighbours_are_not(etcd):
         wait_until_healthy(plasmatui)
 
 
-def boot_with(plasmatui, rules):
+def boot_with(plasmatui, rules, settle):
     """Reboot n1 into other rules. That has the quorum check and the health gate of an update."""
     machine = plasmatui.rack["n1"]
     (machine.dir / "rules.nft").write_text(routed.RULESET.replace("RULES", rules))
     machine.unit("a-firewall", f"sh -c 'nft -f {machine.dir}/rules.nft; exec sleep infinity'")
     try:
-        return plasmatui("reboot n1 --settle 20 --yes")
+        return plasmatui(f"reboot n1 --settle {settle} --yes")
     finally:
         (machine.dir / "units/a-firewall.service").unlink()
 
@@ -93,6 +93,7 @@ def suggested_hosts(output):
 def test_moved_host_checks_quorum_through_ssh_but_a_port_that_is_closed_to_clients_fails(etcd):
     rack = etcd.rack
     with routed_site(etcd) as plasmatui:
+        wait_until_healthy(plasmatui)
         move_host(rack, MOVED)
         assert not connects(rack, 2379)
         plasmatui.write(render={"management_hosts": suggested_hosts(plasmatui.ok("check"))})
@@ -100,14 +101,14 @@ def test_moved_host_checks_quorum_through_ssh_but_a_port_that_is_closed_to_clien
         wait_until_healthy(plasmatui)
 
         rack["n3"].ssh("systemctl stop etcd.service")
-        until(lambda: "2 of 3 voters healthy (n3 " in plasmatui("reboot n1 --plan").text, "the quorum check", 40)
+        until(lambda: "2 of 3 voters healthy (n3 " in plasmatui("reboot n1 --plan").text, "the quorum check")
         rack["n3"].ssh("systemctl start etcd.service")
         wait_until_healthy(plasmatui)
 
         rules = generated_rules(rack, "n1")
-        closed = boot_with(plasmatui, re.sub(r".*\b2379\b.*", "", rules))
+        closed = boot_with(plasmatui, re.sub(r".*\b2379\b.*", "", rules), settle=10)
         assert (closed.code, "no connection to port 2379" in closed.text) == (1, True)
-        assert boot_with(plasmatui, rules).code == 0
+        assert boot_with(plasmatui, rules, settle=120).code == 0
         assert connects(rack, 2379)
 
 
@@ -136,7 +137,7 @@ def test_services_without_a_direct_route_are_checked_through_the_jump_host(etcd)
 
         plasmatui.change(services={"kv": etcd.service, "status": STATUS | {"port": 2382}})
         refused = f"through the jump host {gate.address}: connect failed: Connection refused"
-        until(lambda: refused in plasmatui("health").text, "the closed port to be named", 40)
+        until(lambda: refused in plasmatui("health").text, "the closed port to be named")
 
 
 def test_nix_lines_for_rented_servers_admit_their_members_and_no_stranger(etcd):

@@ -98,6 +98,7 @@ class ServiceRoutes:
         if firewall is None or node not in firewall.services:
             return False
         host = self._hosts.system(node)
+        host.disconnect_if_rerouted()
         allowed = await read_allow_list(host, endpoint.port)
         if not _admits_the_cluster(allowed, firewall, node):
             return False
