@@ -322,3 +322,13 @@ async def test_crash_of_a_minor_reading_hides_no_fault(site, machine, monkeypatc
     machine.failed_disks.add("sdc1")
     assert await site.told(2 * ROUND) == [["PROBLEM n001: mirror-degraded"]]
     assert crashes.called
+
+
+async def test_unit_that_fails_again_after_its_restart_is_not_resolved(site, machine):
+    failed = machine.failed_units = '[{"unit": "backup.service"}]'
+    assert await site.told(2 * ROUND) == [["PROBLEM n001: unit-failed"]]
+    for units in ("[]", failed):
+        machine.failed_units = units
+        await site.looks.look("n001")
+        await asyncio.sleep(10)
+    assert await site.told(ROUND) == []

@@ -217,3 +217,18 @@ async def test_a_hook_has_ended_although_its_child_keeps_the_output_open(tmp_pat
     assert (
         await process.failure_of(["sh", "-c", "cat; exit 3"], timeout=20, stdin=b"why") == "sh ended with status 3: why"
     )
+
+
+async def test_changes_on_50_nodes_are_read_within_four_ticks(watch):
+    checked = []
+
+    async def check(node):
+        checked.append(node)
+
+    rounds = Rounds(watch.store, 600, lambda _: True, check, watch.machines.guard("check"))
+    changed = list(watch.store.nodes)[:50]
+    for node in changed:
+        rounds.hurry(node)
+    watch.tasks.append(asyncio.create_task(rounds.run(lambda: True)))
+    await asyncio.sleep(9)
+    assert set(checked) == set(changed)

@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -227,3 +228,24 @@ def test_history_has_ended_faults_and_the_time_without_monitoring(site, monkeypa
     assert (fault.node, fault.id, fault.count) == ("node01", "mirror-degraded", 2)
     assert fault.end - fault.begin == pytest.approx(60, abs=10)
     assert history.unmonitored == pytest.approx(300, abs=20)
+
+
+@pytest.mark.many
+@pytest.mark.parametrize(
+    ("place", "check"),
+    [
+        ("health.HealthWatch._look_at", "service check"),
+        ("health.HealthWatch._look_at_groups", "cluster check"),
+        ("disks.DiskWatch._ask", "SMART check"),
+    ],
+)
+def test_crashing_check_of_a_cluster_alerts_once(monkeypatch, place, check):
+    with quick_site(nodes=1, on=1) as site:
+        messages = receive(site, monkeypatch)
+        start(site)
+        wait(site, 20)
+        monkeypatch.setattr(site._loop, "call_exception_handler", lambda _: None)
+        monkeypatch.setattr(f"plasmatui.engine.health.{place}", AsyncMock(side_effect=KeyError))
+        wait(site, 1300 if check == "SMART check" else 300)  # SMART is only read at a login
+        assert headlines(messages) == [["PROBLEM node01: source-unreadable"]]
+        assert f"{check}: it crashes with KeyError" in messages[0]
