@@ -18,9 +18,10 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 SMALL_SITE: Final = 50
-INTERVAL: Final = 5.0
+INTERVAL: Final = 8.0
 LARGE_INTERVAL: Final = 20.0
-"""Seconds between two rounds of the probe: with up to `SMALL_SITE` nodes, and with more."""
+"""Seconds between two rounds of the probe: with up to `SMALL_SITE` nodes, and with more. At 5 s, it would cost a small
+node as much CPU as node_exporter."""
 
 RETRY: Final = 10.0
 """Seconds until a probe that has ended early is started once more. After that, it waits for the next reading."""
