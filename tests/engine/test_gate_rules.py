@@ -204,3 +204,8 @@ async def test_own_check_counts_only_if_it_has_passed_before(work):
 )
 async def test_one_late_answer_before_the_change_excuses_no_service(work, readings, healthy, seconds):
     assert ((await work.remember_health(readings)).services, round(work.seconds)) == (healthy, seconds)
+
+
+async def test_gate_opens_new_connections_so_that_a_closed_port_is_seen(work):
+    await work.wait({0: WELL})
+    work.site.cluster().reconnect.assert_called_once_with("n1")
