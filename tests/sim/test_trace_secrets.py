@@ -124,7 +124,7 @@ def test_keys_files_passphrases_and_own_commands(unmasked, monkeypatch):
         run("restore", str(next((site.directory / "backups").iterdir())), "node01", "--confirm", "node01")
         run("certs", "rotate", "node01", "-y")
         run("check", "--online", "--only", "iam-login")  # sends the cluster's token
-        run("reboot", "node02", "--soak=1", "--run", f"echo {planted('reboot')}", "-y")
+        run("reboot", "node02", "--soak=1", "--run", f"echo {planted('reboot')}; cat /var/lib/chainfire/planted", "-y")
         node.unlock_over_ssh()
         (node.secrets / "api-key").write_text(planted("file"))
         for path in node.secrets.iterdir():

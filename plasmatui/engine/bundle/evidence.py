@@ -20,7 +20,7 @@ from plasmatui.engine.trace.keeper import TraceKeeper
 from plasmatui.journal.journal import Journal
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
-from plasmatui.model.operation import OperationRecord
+from plasmatui.model.operation import NodeRecord, OperationRecord, OwnOrder, RebootOrder
 from plasmatui.watch.lines.filter import LineFilter
 from plasmatui.watch.lines.store import Order, StoredLine
 
@@ -109,12 +109,27 @@ async def operations_of(journal: Journal, nodes: tuple[str, ...], since: float) 
     found = []
     for record in await journal.operations(OPERATIONS, nodes=frozenset(nodes)):
         if record.nodes and (not record.end or record.end >= since):
-            found.append(replace(record, size=len(record.nodes), tally=None))
+            rows = record.nodes
+            if _runs_users_command(record):
+                rows = tuple(map(_without_output, rows))
+            found.append(replace(record, nodes=rows, size=len(rows), tally=None))
     return tuple(found)
+
+
+def _runs_users_command(record: OperationRecord) -> bool:
+    """Such a command may print a secret that masking does not know, so its output stays out of bundles."""
+    order = record.order
+    return isinstance(order, OwnOrder) or (isinstance(order, RebootOrder) and bool(order.run))
+
+
+def _without_output(row: NodeRecord) -> NodeRecord:
+    return replace(row, evidence=(), steps=tuple(replace(step, progress="") for step in row.steps))
 
 
 async def prints_of(logs: OperationLogs, operations: tuple[OperationRecord, ...]) -> AsyncIterator[BundlePrint]:
     for record in operations:
+        if _runs_users_command(record):
+            continue
         for each in record.nodes:
             offset, text = 0, ""
             while (page := await logs.read(record.number, each.node, offset))[1]:
