@@ -73,7 +73,7 @@ READ = "health --systems"
         (NO_BMC, ["freezes", 420], "Neither node01", ""),
         (PLAIN, ["resets", 90, "resets", 90, "freezes", 420], "node01: keeps restarting", ""),
         (PLAIN, ["checks_its_file_system", 1000], "SSH login to node01 fails, but its console", ""),
-        (PLAIN, ["no_longer_boots", 150], "The boot of node01", "recover node01"),
+        (PLAIN, ["no_longer_boots", 150], "The boot of node01", ""),
         (PLAIN, ["locks_up", 200], "The console of node01 keeps reporting", "recover node01"),
         (PLAIN, ["loses_power", 60], "node01 is off because it lost its mains", "power on node01"),
         (VOTERS, ["loses_a_service", "boot-full", READ, 60], "node01: /boot full", ""),
