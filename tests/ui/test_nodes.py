@@ -172,7 +172,7 @@ async def test_the_pane_says_what_is_behind_the_worst_finding(cockpit) -> None:
         await ui.settle(lambda: ui.context.hub.open_nodes == {"node01"})
         await ui.press(*["down"] * 6)
         await ui.settle(lambda: ui.context.hub.open_nodes == {"node07"})
-        assert ui.main.view.detail.pane.text.count("The BMC refuses the user or the password.") == 1
+        assert ui.main.view.detail.pane.text.count("RAKP 2 status 0x0d") == 1
         assert "Correct `bmc_defaults`." in ui.text()
 
 
