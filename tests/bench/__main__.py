@@ -24,6 +24,7 @@ from tests.bench import (
     large,
     linestore,
     link,
+    live,
     logview,
     operations,
     power,
@@ -82,6 +83,8 @@ BENCHES: dict[str, Callable[[Report], Awaitable[None]]] = {
     "large": large.five_thousand,
     "fleet": fleet.fleet,
     "unattended": fleet.unattended,
+    "live": live.real_node,
+    "live-engine": live.engine,
 }
 
 

@@ -69,6 +69,11 @@ ROWS = {
         "watching 1000 nodes: engine": "1000 nodes on, and watched: engine's CPU",
         "watching 1000 nodes: engine's memory": "memory",
     },
+    "live": {
+        "probe: slowest detection": "a unit's failure or repair on the real node shows, slowest of 6",
+        "probe: node's CPU": "the change probe: node's CPU",
+    },
+    "live-engine": {"probe: engine's CPU": "change probes of 50 busy nodes: engine's CPU"},
     "bad-link": {
         "the 13 keys of :mark node005": "200 nodes at 120x40: output for typing `:mark node005`",
         "a change of view at 120x40, the dearest": "a change of view, at most",

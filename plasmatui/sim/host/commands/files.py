@@ -134,7 +134,7 @@ async def _echo(call: Call) -> int:
 
 
 async def _printf(call: Call) -> int:
-    form = call.arguments[0].replace("\\n", "\n").replace("\\t", "\t") if call.arguments else ""
+    form = call.arguments[0].replace("\\n", "\n").replace("\\t", "\t").replace("\\0", "\0") if call.arguments else ""
     values = call.arguments[1:]
     for value in values or [""]:
         call.write(re.sub(r"%s", lambda _: value, form).encode())  # noqa: B023 - used at once
