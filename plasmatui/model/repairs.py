@@ -312,7 +312,7 @@ TREATMENTS: Final = {
 
 PROVEN_SYSTEM_FAILS: Final = replace(
     TREATMENTS[Cause.BOOT],
-    by_hand="This generation has booted before, so check its disks, and try `plasmatui power cycle NODE`. "
+    by_hand="Its last known generation has worked, so check its disks, and try `plasmatui power cycle NODE`. "
     "`recover` may downgrade it, and an older system may not understand its data.",
     recipe=NO_BOOT,
     is_clear=False,

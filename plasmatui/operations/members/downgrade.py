@@ -12,7 +12,7 @@ from plasmatui.operations.runner.work import NodeWork
 
 DOWNGRADE: Final = "downgrade"
 
-RISK: Final = "Its default generation has worked before, so an older one would run on newer data"
+RISK: Final = "Its last known generation has worked, so an older one would run on newer data"
 
 
 def is_started_for_failed_boot(work: NodeWork, found: Condition) -> bool:
