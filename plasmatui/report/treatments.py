@@ -51,6 +51,8 @@ def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None
         return _before_undrain(state, failure, by_hand)
     if treatment.findings:
         of_parts = by_finding(state, [each for each in judge(state).faults if each.finding.id in treatment.findings])
+        if cause is Cause.UNIT and _has_no_unit_to_start(state):
+            return replace(of_parts, what="Fix the cause.")
         return replace(of_parts, then=by_hand.then)
     explained = _explained_by_finding(state, cause, by_hand)
     if explained is None and failure is not None:
@@ -59,6 +61,14 @@ def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None
     if cause in _MAY_BE_CABLE and isinstance(step, ByHand) and (ports := last_known_ports(state)):
         return replace(step, notes=(*step.notes, ports))
     return step
+
+
+def _has_no_unit_to_start(state: NodeState) -> bool:
+    """systemd itself restarts a unit in a crash loop, so `recover` would skip its node."""
+    has_logged_in = state.facts.system is not None
+    parts = (fault.part for fault in judge(state).faults if fault.part is not None)
+    has_exited = any(part.ending for part in parts)
+    return has_logged_in and not (has_exited or state.units_down.others or state.units_down.of_services)
 
 
 def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
@@ -174,7 +184,7 @@ def _work_by_hand(state: NodeState, cause: Cause, treatment: Treatment) -> ByHan
         fact=treatment.fact.replace("NODE", state.name),
         basis=_basis_for(state, cause, treatment),
     )
-    if cause in (Cause.BUSY, Cause.LOGIN, Cause.OUT_OF_REACH) and state.signs.last_line:
+    if cause in (Cause.BUSY, Cause.LOGIN, Cause.OUT_OF_REACH) and state.signs.last_line and not state.signs.answers:
         step = replace(step, notes=(f'Its last console line is "{state.signs.last_line}".',))
     if treatment.needs_bmc and state.bmc.status is BmcStatus.NONE:
         return replace(step, what=f"{step.what} It has no BMC, so you will have to restart it by hand.")

@@ -115,7 +115,7 @@ async def test_smallest_repairs_come_first_and_end_when_the_node_serves(work, co
     [
         ([FAILED_UNIT], "", "units", "Units that do not run: backup"),
         ([up("iam", has_lost_storage=True)], "see-last-good", "", "has lost a file system"),
-        ([SILENT], "", "reset", "does not answer"),
+        ([SILENT], "", "reset", "is not responding"),
         ([OFF, STOPPED_SERVICE], "", "on", "is not restarted further"),
         ([STOPPED_BOOT, UNHEALTHY], "", "reset", "is not restarted further"),
         ([replace(UNHEALTHY, has_worked=True)], "", "reboot", "an older one was not activated"),

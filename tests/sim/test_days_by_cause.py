@@ -214,3 +214,13 @@ def test_health_does_not_call_a_crashing_node_ok_and_keeps_its_exit_code():
         ran = day.site.type("health node01")
         assert (ran.code, ran.out.splitlines()[1].split()[:2]) == (0, ["node01", "failed"]), ran
         assert "Add --systems" in ran.err
+
+
+@pytest.mark.parametrize(
+    ("fault", "then"), [("unit-failed", "plasmatui recover node01 --no-reboot"), ("unit-crash-loop", None)]
+)
+def test_start_is_offered_only_for_a_unit_that_systemd_has_given_up_on(fault, then):
+    with new_day(1, PLAIN) as day:
+        happen(day, [fault, READ, 900])
+        node = day.site.json("nodes")["nodes"][NODE]
+        assert (node["verdict"], node["next_step"]["then"]) == ("failed", then), node["next_step"]

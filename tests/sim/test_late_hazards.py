@@ -38,6 +38,7 @@ def test_panic_is_rolled_back_while_someone_watches_the_boot(has_typed):
         scene.fault("update-panics")
         row = scene.until_it_ends_or_asks(scene.start("update NODE --reboot always"))
         assert (row.question, scene.boots, scene.site.runs(scene.node)) == ("", 2, True), scene.told
+        assert sum("] Kernel panic" in line for line in row.evidence) == 1, row.evidence
 
 
 @many

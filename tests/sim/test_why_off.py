@@ -68,7 +68,7 @@ def test_the_reason_is_shown_kept_fresh_and_outlasts_the_engine(options, monkeyp
         wait(site, 120)
         assert reasons(site) == [(OffReason.MAINS,), (OffReason.HEAT,), ()]
         assert "Its BMC reports that it lost its mains power." in site.cli("nodes", "node01", "--json").out
-        assert "Its BMC reports that it overheated" in "".join(messages)
+        assert "node02: overheated" in "".join(messages)
         assert all(re.fullmatch(r"\w+ \S+: [\w-]+", line) for each in headlines(messages) for line in each)
 
         site.rack.fault("node02", "lid-open")

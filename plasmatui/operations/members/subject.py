@@ -69,7 +69,7 @@ async def was_reset_by_watchdog(work: NodeWork) -> bool:
         return False
 
 
-async def lines_before_boot(work: NodeWork) -> tuple[str, ...]:
+async def lines_before_boot(work: NodeWork, *, quoted: tuple[str, ...] = ()) -> tuple[str, ...]:
     """Return what the console showed last before the present boot, if that began during this operation."""
     boot = work.site.boots.current(work.node)
     if boot is None or boot.begin is None or boot.begin < work.history.begun("see-before"):
@@ -78,6 +78,7 @@ async def lines_before_boot(work: NodeWork) -> tuple[str, ...]:
     lines = last_lines(before_firmware(output), CONSOLE_BYTES)
     # A panic names its cause before a long call trace.
     cause = [line for line in lines[:-CONSOLE_LINES] if "Kernel panic" in line][-1:]
+    cause = [line for line in cause if not any(line in each for each in quoted)]
     return tuple(f"console: {line}" for line in (*cause, *lines[-CONSOLE_LINES:]))
 
 

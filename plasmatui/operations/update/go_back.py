@@ -262,7 +262,8 @@ async def _with_hindsight(work: NodeWork, change: Change, reason: Reason) -> Rea
     if reason.untried:
         return reason
     if work.history.begun("power-cycle"):
-        work.update(evidence=tuple(dict.fromkeys((*work.record.evidence, *await lines_before_boot(work)))))
+        lines = await lines_before_boot(work, quoted=work.record.evidence)
+        work.update(evidence=tuple(dict.fromkeys((*work.record.evidence, *lines))))
     elif (facts := await _facts_if_reached(work)) is not None and on_trial(work, change).was_reset(facts):
         reset = await reset_error(work)
         earlier = () if reason.id == reset.id else (reason.message,)
