@@ -20,7 +20,8 @@ from plasmatui.engine.trace.keeper import TraceKeeper
 from plasmatui.journal.journal import Journal
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
-from plasmatui.model.operation import NodeRecord, OperationRecord, OwnOrder, RebootOrder
+from plasmatui.model.operation import NodeRecord, OperationRecord, RebootOrder
+from plasmatui.model.orders.own import OwnOrder
 from plasmatui.watch.lines.filter import LineFilter
 from plasmatui.watch.lines.store import Order, StoredLine
 
