@@ -179,7 +179,7 @@ def test_recipe_starts_a_service_that_was_stopped():
 def test_recipe_for_a_failed_health_check_shows_the_node_until_its_dependency_is_back():
     with new_day(1, VOTERS) as day:
         happen(day, ["dependency-down", 90])
-        look, _ssh, recover, check = recipe_of_step(day, "Fix a service that is failing its health check")
+        look, _ssh, recover, check = recipe_of_step(day, "Fix a service that fails its health check")
         assert f"{NODE}: " in day.site.type(look).out
         assert "a drain and a reboot" in day.site.type(f"{recover} --plan").out
         day.site.quick.do(day.site.rack.clear_faults(NODE, "dependency-down"))

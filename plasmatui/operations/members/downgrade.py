@@ -28,8 +28,11 @@ def is_started_for_failed_boot(work: NodeWork, found: Condition) -> bool:
         return not state.has_crashed
     if found.evidence.is_off:
         boot = work.site.boots.current(work.node)
-        return boot is not None and boot.dead_end and not boot.has_crashed
+        if boot is not None and boot.dead_end:
+            return not boot.has_crashed
     # If no console has shown the failed boot, a script is taken at its word. No suggested command gets here.
+    if found.cause is Cause.POWER:  # a person may have powered it off because it does not boot
+        return work.unattended
     is_unclear = found.cause in (Cause.SILENT, Cause.BOOTING, Cause.INSTALLER)
     return work.unattended and is_unclear and may_be_booting(state)
 
