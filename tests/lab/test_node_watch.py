@@ -30,13 +30,11 @@ def test_a_healthy_node_and_its_update_send_nothing(container):
     assert read()["verdict"] in ("well", "warning")  # the test's host may be busy
     time.sleep(float(os.environ.get("PLASMATUI_LAB_QUIET", 0)))
     container.ssh("systemd-run --unit=db-backup false")
-    assert "unit-warning" in [fault["finding"] for fault in read()["faults"]]
-    lab.wait_for(lambda: inbox.exists() and inbox.read_text(), "a message")
+    container.ssh("mkdir -p /srv/data; mount -t tmpfs -o size=64k /dev/sdx /srv/data; ! cat /dev/zero >/srv/data/file")
+    assert {"unit-warning", "disk-full"} <= {fault["finding"] for fault in read()["faults"]}
+    lab.wait_for(lambda: inbox.exists() and inbox.read_text().count("More:") >= 2, "both alerts")
     assert "db-backup.service failed" in inbox.read_text()
-    container.ssh("mount -t tmpfs -o size=64k full /var/lib; ! cat /dev/zero >/var/lib/data")
-    assert "disk-full" in [fault["finding"] for fault in read()["faults"]]
-    lab.wait_for(lambda: "disk-full" in inbox.read_text(), "a second message")
-    assert headlines([inbox.read_text()]) == [["PROBLEM node01: unit-failed", "PROBLEM node01: disk-full"]]
+    assert sorted(*headlines([inbox.read_text()])) == ["PROBLEM node01: disk-full", "PROBLEM node01: unit-failed"]
 
 
 HABITS = r"""
