@@ -183,3 +183,12 @@ def test_busy_check_that_could_not_run_is_logged():
         number = scene.start("boot NODE --disk")
         scene.site.until(lambda: scene.boots, 200)
         assert "Could not check whether node02 is busy" in output_of(scene.type(f"ops log {number} NODE"))
+
+
+@many
+def test_command_without_our_supervisor_also_makes_its_node_busy():
+    with scene_of(PLAIN) as scene:
+        assert scene.type("ssh NODE,NODE -y -- systemd-run --unit=plasmatui-run.service sleep 9000").code == 0
+        number = scene.start("reboot NODE")
+        scene.story.wait(60)
+        assert (scene.boots, "still runs" in scene.row(number).message) == (0, True), scene.told

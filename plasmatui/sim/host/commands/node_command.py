@@ -43,8 +43,10 @@ def _children(call: Call, arguments: list[str]) -> int:
 
 
 def _active_directory(call: Call, unit: str) -> str:
-    is_active = call.host.units.is_active(unit) and call.files.find(_ACTIVE)
-    return call.files.read(_ACTIVE).decode() if is_active else ""
+    if not call.host.units.is_active(unit):
+        return ""
+    # Without our supervisor, as in a unit of version 0.10.0, it is systemd's default (WorkingDirectory=).
+    return call.files.read(_ACTIVE).decode() if call.files.find(_ACTIVE) else "/"
 
 
 def _active_command(call: Call, arguments: list[str]) -> int:
