@@ -428,7 +428,7 @@ async def test_member_that_lost_its_power_is_not_ok(start: Start, inventory: Inv
     assert await answer() == ok
     await switch(Power.OFF)
     assert await answer() == lost
-    assert "no operation of this engine switched it off" in (await command("health"))[1]
+    assert "n4: power-lost: powered off" in (await command("health"))[1]
     await running.close()
     await boot(Power.OFF)
     assert await answer() == lost, "the next engine knows that it was a member"

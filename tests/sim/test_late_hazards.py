@@ -143,6 +143,14 @@ def test_hazard_from_before_the_plan_is_not_new_even_if_no_engine_had_read_it():
 
 
 @many
+def test_plan_of_a_rollout_names_a_hazard_that_monitoring_has_not_seen_yet():
+    with scene_of(Shape(is_monitored=False)) as scene:
+        scene.read()
+        lose_disk(scene)
+        assert "has lost a file system" in output_of(scene.type("reboot NODE --plan"))
+
+
+@many
 def test_disk_that_is_lost_during_a_rollout_is_noticed_without_monitoring():
     with scene_of(Shape(is_monitored=False)) as scene:
         number = reboot_after_neighbour(scene, lose_disk)
