@@ -86,7 +86,11 @@ def test_power_cut_stops_the_rollout_and_leaves_the_system_untried(step, action,
         release(rig.site, 1)
         rig.before[step] = cut
         order = UpdateOrder(**QUICK) if step == "see-health" else BY_REBOOT
-        row, following = rig.operator.ended(rig.operator.start(order, NODE, "node05"), 4000).nodes
+        number = rig.operator.start(order, NODE, "node05")
+        if action is PowerAction.OFF:  # these BMCs have not logged an AC loss, so the rollback asks first
+            rig.operator.wait(number, "its question", lambda record: record.nodes[0].answers, 4000)
+            assert rig.site.cli("ops", "release", str(number), NODE, "continue").code == 0
+        row, following = rig.operator.ended(number, 4000).nodes
         assert (row.state, following.state) == (OperationState.FAILED, OperationState.CANCELLED)
         assert rig.new_marks == [mark], row.message
         assert row.error in ("power-cut", "unordered-reset")

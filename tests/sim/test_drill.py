@@ -87,4 +87,4 @@ def test_the_engine_finds_a_lost_supply_disk_and_machine_and_sees_their_repair()
         assert down.finding.since - down.since >= 100, "it has been down since it fell silent"
         for node in faults:
             site.do(rack.clear_faults(node))
-        assert site.do(findings_after(240)) == {}
+        assert site.do(findings_after(240)) == {"node04": "restarted"}, "it has lost its power without a shutdown"
