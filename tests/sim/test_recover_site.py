@@ -93,7 +93,7 @@ def test_last_voter_that_runs_is_not_rebooted(voters):
     stop_booting(voters, "node01", "node02")
     notes = " ".join(Operator(voters).plan(RecoverOrder(), "node03").nodes[0].notes)
     assert "voters that are down: node[01-02]" in notes
-    assert "nothing can be done: node03 runs, and its raft group has no majority" in notes
+    assert "nothing can be done: node03 is up, but its raft group has lost quorum" in notes
 
 
 @pytest.fixture
