@@ -14,8 +14,10 @@ from plasmatui.model.exchange import AskTrace, Exchange, Exchanges, FollowTrace
 from plasmatui.trace.lines import exchange_text
 
 if TYPE_CHECKING:
-    from plasmatui.cli.engine_link import Records
+    from collections.abc import Awaitable, Callable
+
     from plasmatui.client import EngineClient
+    from plasmatui.model.wire import ReplyBody
 
 
 def print_exchange(exchange: Exchange) -> None:
@@ -24,10 +26,10 @@ def print_exchange(exchange: Exchange) -> None:
     click.echo(exchange_text(exchange), err=True)
 
 
-async def failed_exchanges(past: Records, number: int) -> tuple[Exchange, ...]:
+async def failed_exchanges(ask: Callable[[AskTrace], Awaitable[ReplyBody]], number: int) -> tuple[Exchange, ...]:
     """Return the exchanges of an operation's failed steps, or say why there are none."""
     try:
-        reply = await past.ask(AskTrace(number))
+        reply = await ask(AskTrace(number))
     except EngineError as error:
         note(clean(f"plasmatui: -v is ignored: {error.problem.message}"))
         return ()

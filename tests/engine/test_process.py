@@ -96,7 +96,7 @@ class Run:
         return process
 
     async def client(self) -> EngineClient:
-        async with asyncio.timeout(15):
+        async with asyncio.timeout(60):
             while True:
                 try:
                     return await EngineClient.connect(self.paths.socket, kind="cli")

@@ -125,7 +125,7 @@ def show(settings: Settings, number: int, as_json: bool) -> int:
 async def _show(settings: Settings, number: int) -> tuple[OperationRecord, tuple[Exchange, ...]]:
     async with records(dataclasses.replace(settings, verbose=False), resume=True) as past:
         record = await one_operation(past, number)
-        return record, await failed_exchanges(past, number) if settings.verbose else ()
+        return record, await failed_exchanges(past.ask, number) if settings.verbose else ()
 
 
 @ops.command(name="follow")
