@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
 from plasmatui.remote.answers import NoAnswerError, has_gap, is_silent, until_answered
+from plasmatui.remote.command import BatchScript
 from plasmatui.text import last_lines
 from plasmatui.trace import traced
 
@@ -34,13 +35,6 @@ class Question(tuple[str, ...]):
     """A program that never fails in silence. If it does, that is no answer, and an error."""
 
     __slots__ = ()
-
-
-class BatchScript(tuple[str, ...]):
-    """The command that runs a batch. It prints its random `marker` after each program."""
-
-    marker = ""
-    programs: Sequence[Sequence[str]] = ()
 
 
 async def ask_batch(

@@ -13,6 +13,13 @@ from plasmatui.remote.target import Role, Target
 _USERS_FILE: Final = "~/.ssh/known_hosts"
 
 
+class BatchScript(tuple[str, ...]):
+    """The command that runs a batch. It prints its random `marker` after each program."""
+
+    marker = ""
+    programs: Sequence[Sequence[str]] = ()
+
+
 def ssh_command(
     target: Target,
     *,

@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from functools import lru_cache
 
-from plasmatui.remote.batch import BatchScript
 from plasmatui.remote.channel import Collected, Output
+from plasmatui.remote.command import BatchScript
 from plasmatui.trace import traced
 from plasmatui.trace.recording import Record
 
