@@ -5,6 +5,8 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.operation import NodeRecord
+from plasmatui.model.order import BY_TAG, traits_of
+from plasmatui.model.traits import Subject, Traits
 
 RUN_FAILED: Final = "run-failed"
 RUN_UNFINISHED: Final = "run-unfinished"
@@ -16,15 +18,6 @@ OF_LOGIN: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 """The errors of a node that an operation could not reach."""
 
 POWER_CUT: Final = "power-cut"
-
-_INSTALLS: Final = frozenset(("install", "provision", "add", "replace", "reprovision", "decommission"))
-_RELATED: Final = (
-    frozenset(("update", "rollback", "recover")),
-    frozenset(("reboot", "recover", "power")),
-    frozenset(("boot", "power")),
-    frozenset(("drain", "undrain")),
-)
-"""Kinds of orders with the same subject: when one succeeds, it no longer matters that another has failed."""
 
 
 class FailedOperation(msgspec.Struct, frozen=True):
@@ -59,13 +52,17 @@ class FailedOperation(msgspec.Struct, frozen=True):
     achieved: tuple[str, ...] = ()
 
     @property
+    def traits(self) -> Traits:
+        return traits_of(self.kind)
+
+    @property
     def wipes(self) -> bool:
         """Whether a retry may wipe disks."""
-        return self.kind in _INSTALLS or self.kind in ("restore", "recover-cluster")
+        return self.kind in BY_TAG and BY_TAG[self.kind].level == 3
 
     @property
     def changes_system(self) -> bool:
-        return self.kind in ("update", "rollback", "recover")
+        return Subject.GENERATION in self.traits.subjects
 
     def row_of(self, node: str) -> NodeRecord | None:
         return next((row for row in self.nodes if row.node == node), None)
@@ -86,10 +83,11 @@ class FailedOperation(msgspec.Struct, frozen=True):
         another command counts, a reboot on purpose, or a new installation."""
         if not self.has_unfinished_command(node):
             return self.is_superseded_by(kind, words, succeeded=succeeded)
-        return runs_command or (succeeded and (kind == self.kind or kind in _INSTALLS))
+        return runs_command or (succeeded and (kind == self.kind or Subject.WHOLE_NODE in traits_of(kind).subjects))
 
     def is_superseded_by(self, kind: str, words: str, *, succeeded: bool) -> bool:
         """Return whether a later operation on the same node takes its place. One that failed only replaces its like."""
         if kind == self.kind and (kind != "own" or words == self.words):
             return True
-        return succeeded and (kind in _INSTALLS or any({kind, self.kind} <= related for related in _RELATED))
+        superseding = {Subject.WHOLE_NODE, *self.traits.subjects}
+        return succeeded and not superseding.isdisjoint(traits_of(kind).subjects)

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from plasmatui.model.traits import DEFAULT_TRAITS, Traits
 from plasmatui.model.words import Role
 
 
@@ -102,12 +103,13 @@ class About(msgspec.Struct, frozen=True):
         act: menu entry that offers it.
         level: how it is confirmed: 1 reversible, 2 disruptive, 3 destructive.
         role: the lowest role that may give it.
-        work: name of the module below `operations/` that does the work.
+        work: name of the module below `operations/` that does the work. Underscores in it do not count.
         letter, choice: key and label in the dialog of an act that has several orders.
         paced: users may choose how many nodes are worked on at once.
         everywhere: without a node set it applies to all nodes.
         steps: ids of its steps in 0.3.0 that no other order has. A new order names none.
         loss: the sentence that ends the summary of a destructive order, wherever that is shown.
+        sentence: the first sentence of its plan, with {} for the nodes. "" if its name is the verb: "Update node04".
     """
 
     words: str
@@ -121,10 +123,15 @@ class About(msgspec.Struct, frozen=True):
     everywhere: bool = False
     steps: tuple[str, ...] = ()
     loss: str = ""
+    sentence: str = ""
+    traits: Traits = DEFAULT_TRAITS
 
 
 ORDERS: dict[type[BaseOrder], About] = {}
 """All orders. Importing `plasmatui.model.orders` fills it."""
+
+BY_TAG: dict[str, About] = {}
+"""The same by tag, which is all that the record of a failure keeps."""
 
 B = TypeVar("B", bound=BaseOrder)
 O = TypeVar("O", bound=type[BaseOrder])  # noqa: E741
@@ -149,10 +156,16 @@ def order(
     def declare(kind: O) -> O:
         tag = str(kind.__struct_config__.tag)
         where = act if isinstance(act, Act) else Act(tag.replace("-", "_"), act, note, key, footer)
-        ORDERS[kind] = About(words or tag, where, level, role, work or tag.replace("-", ""), **more)
+        ORDERS[kind] = BY_TAG[tag] = About(words or tag, where, level, role, work or tag.replace("-", ""), **more)
         return kind
 
     return declare
+
+
+def traits_of(order: msgspec.Struct | str) -> Traits:
+    """Return the traits of an order, or of its tag."""
+    tag = order if isinstance(order, str) else str(order.__struct_config__.tag)
+    return BY_TAG[tag].traits if tag in BY_TAG else DEFAULT_TRAITS
 
 
 class Setting(msgspec.Struct, frozen=True):

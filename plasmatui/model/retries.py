@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from plasmatui.model.operation import (
     Basis,
-    BootOrder,
     DecommissionOrder,
     DrainOrder,
     InstallOrder,
@@ -17,7 +16,6 @@ from plasmatui.model.operation import (
     OperationRecord,
     Order,
     Plan,
-    PowerOrder,
     ProvisionOrder,
     RebootOrder,
     RollbackOrder,
@@ -25,7 +23,9 @@ from plasmatui.model.operation import (
     UndrainOrder,
     UnknownOrder,
 )
+from plasmatui.model.order import traits_of
 from plasmatui.model.step import Effect, Phase, PhaseState, Step, StepRecord
+from plasmatui.model.traits import Subject
 from plasmatui.model.words import OperationState, StepResult, without_node
 
 
@@ -43,7 +43,7 @@ def can_start_anew(record: OperationRecord) -> bool:
         return all(node.phases for node in failed) and all(
             each.state is PhaseState.SKIPPED and not each.seconds for each in disks
         )
-    return isinstance(record.order, BootOrder | PowerOrder)
+    return Subject.BOOT in traits_of(record.order).subjects
 
 
 def order_again(record: OperationRecord) -> Order | str:

@@ -9,16 +9,8 @@ from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.failed import OF_LOGIN, POWER_CUT, FailedOperation
 from plasmatui.model.health import fails_again
 from plasmatui.model.node import NodeState
+from plasmatui.model.traits import Retry
 from plasmatui.model.words import BmcStatus
-
-_REACH_A_STATE: Final = frozenset((
-    "update", "rollback", "drain", "undrain", "backup", "certs-rotate", "sshkeys-rotate",
-    "set-bios", "set-bmc-password", "identify",
-))  # fmt: skip
-"""Kinds of operations whose second run only finishes the first."""
-
-_BRING_UP: Final = frozenset(("boot", "install", "provision", "add", "replace", "reprovision"))
-"""Kinds that can lose nothing on a machine without a system."""
 
 _OF_BMC: Final = ("bmc-unreachable", "bmc-auth", "bmc-login", "bmc-session-limit", "bmc-reset")
 _OF_GUARDS: Final = ("refused", "busy")
@@ -26,12 +18,12 @@ _OF_GUARDS: Final = ("refused", "busy")
 
 def has_stopped_halfway(state: NodeState, failure: FailedOperation) -> bool:
     """Whether a retry would only do on this node what the operation has left undone."""
-    if failure.kind in _REACH_A_STATE:
+    if failure.traits.retry is Retry.ALWAYS:
         return not failure.has_turned_back(state.name)
     if failure.kind == "reboot":
         has_rebooted = state.name in failure.achieved or has_booted_since(state, failure)
         return not failure.runs_command and not has_rebooted
-    return failure.kind in _BRING_UP and not state.holds_system
+    return failure.traits.retry is Retry.IF_BLANK and not state.holds_system
 
 
 def is_cause_gone(state: NodeState, failure: FailedOperation) -> bool:
@@ -39,7 +31,7 @@ def is_cause_gone(state: NodeState, failure: FailedOperation) -> bool:
     row = failure.row_of(state.name)
     if row is None or failure.is_retry:
         return False
-    if failure.kind in _BRING_UP:  # nothing reads such a machine, so only a second try can tell
+    if failure.traits.retry is Retry.IF_BLANK:  # nothing reads such a machine, so only a second try can tell
         return not fails_again(row.error)
     if row.error in (*OF_LOGIN, POWER_CUT):
         return _has_logged_in_since(state, failure.end)

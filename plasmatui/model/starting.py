@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from plasmatui.model.operation import Basis, OperationRecord, Plan
-from plasmatui.model.orders.bmc import RestartBmcOrder, SetBiosOrder, SetBmcPasswordOrder
-from plasmatui.model.orders.boot import BootOrder
-from plasmatui.model.orders.power import BootDeviceOrder, IdentifyOrder, PowerOrder
+from plasmatui.model.orders import ORDERS
+from plasmatui.model.orders.power import PowerOrder
 from plasmatui.model.requests import RetryOperation, StartOrder
 from plasmatui.model.words import OperationState
 
-TO_BMCS = (PowerOrder, BootDeviceOrder, IdentifyOrder, RestartBmcOrder, BootOrder, SetBiosOrder, SetBmcPasswordOrder)
+TO_BMCS = tuple(kind for kind, about in ORDERS.items() if about.traits.goes_to_bmc)
 """Orders that go to BMCs. Their record lists the nodes that the plan left out as failed, with the finding."""
 
 

@@ -29,7 +29,7 @@ def kind_for(order: type[Order]) -> Kind:
     if order not in KINDS:
         work = ORDERS[order].work
         for name in _modules():
-            if name.endswith(f".{work}"):
+            if name.replace("_", "").endswith("." + work.replace("_", "")):
                 importlib.import_module(name)
         if order not in KINDS:
             raise LookupError(f"{order.__name__} has no coroutine marked @does in operations/{work}.py")

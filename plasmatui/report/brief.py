@@ -3,8 +3,6 @@ What destroys data is always among them. `decision` words each fact, for these l
 
 from __future__ import annotations
 
-from typing import Final
-
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import LossKind
 from plasmatui.model.operation import (
@@ -17,6 +15,8 @@ from plasmatui.model.operation import (
     RecoverOrder,
     RollbackOrder,
 )
+from plasmatui.model.order import traits_of
+from plasmatui.model.orders import ORDERS
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.progress import estimate_of_plan
 from plasmatui.model.system import flake_of
@@ -26,29 +26,6 @@ from plasmatui.report.decision import Row
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.operation import order_words
-
-_SENTENCES: Final = {
-    "install": "Install NixOS on {}",
-    "provision": "Boot the installer on {} and install",
-    "add": "Install {} and join the running cluster",
-    "reprovision": "Drain, wipe and reinstall {}",
-    "replace": "Replace {} with a new installation",
-    "decommission": "Remove {} from the cluster for good",
-    "backup": "Back up {}",
-    "restore": "Restore {} from a backup",
-    "recover-cluster": "Restore the cluster from a backup, on {}",
-    "identify": "Switch the identify light of {}",
-    "accept": "Accept the new hardware of {}",
-    "restart-bmc": "Restart the BMC of {}",
-    "set-bios": "Set the BIOS settings of {}",
-    "set-bmc-password": "Change the BMC password of {}",
-    "certs-rotate": "Rotate the certificates of {}",
-    "sshkeys-rotate": "Rotate the SSH key on {}",
-}
-"""By the tag of an order. The others are their own verbs: "Update node04"."""
-
-_BOOTS: Final = ("power", "boot", "reboot", "install", "provision", "add", "reprovision", "replace")
-"""Orders whose sentence already says that the machine boots."""
 
 _NAMES = 60
 """Characters of a node set from which on the sentence only counts its nodes."""
@@ -129,9 +106,10 @@ def _what(plan: Plan, taking: list[NodePlan], names: str) -> str:
         return f"Start the units that do not run on {names}"
     if isinstance(order, OwnOrder):
         return f"Run {order.name} on {names}"
+    if sentence := ORDERS[type(order)].sentence:
+        return sentence.format(names)
     words = order_words(order)
-    tag = str(order.__struct_config__.tag)
-    return _SENTENCES[tag].format(names) if tag in _SENTENCES else f"{words[0].upper()}{words[1:]} {names}"
+    return f"{words[0].upper()}{words[1:]} {names}"
 
 
 def _is_only_if_needed(order: Order) -> bool:
@@ -149,7 +127,7 @@ def _generations(order: RollbackOrder, taking: list[NodePlan]) -> str:
 
 def _effects(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, whole: bool) -> list[Row]:
     """Return whether the nodes reboot and what moves, in one line if all nodes are alike."""
-    obvious = plan.order.__struct_config__.tag in _BOOTS and not any(node.consequences.boot_changes for node in taking)
+    obvious = traits_of(plan.order).implies_boot and not any(node.consequences.boot_changes for node in taking)
     rows = [] if obvious and not _is_only_if_needed(plan.order) else decision.reboot_rows(glyph, taking, whole=whole)
     if text := decision.moves(taking, whole=whole):
         return [[*rows[0], (f" {text}", "")]] if len(rows) == 1 else [*rows, [(text, "")]]

@@ -11,15 +11,11 @@ import msgspec
 from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import (
-    AddOrder,
     BootOrder,
-    InstallOrder,
     NodeRecord,
     OperationRecord,
-    ProvisionOrder,
-    ReplaceOrder,
-    ReprovisionOrder,
 )
+from plasmatui.model.order import traits_of
 from plasmatui.model.parts import Verdict
 from plasmatui.model.progress import times_of
 from plasmatui.model.step import Phase
@@ -99,7 +95,6 @@ OF_VERDICT: Final = {
     Verdict.WELL: Condition.HEALTHY,
 }
 MOVING: Final = frozenset((Condition.INSTALLING, Condition.BOOTING, Condition.WORKING))
-_INSTALLS: Final = (InstallOrder, ProvisionOrder, AddOrder, ReplaceOrder, ReprovisionOrder)
 _BEFORE_THE_INSTALLER: Final = frozenset(tuple(Stage)[: tuple(Stage).index(Stage.INSTALLER_UP) + 1])
 
 
@@ -176,7 +171,7 @@ def work_of(
         "" if node.state.ended else record.held,
         node,
         order_words(record.order),
-        isinstance(record.order, _INSTALLS),
+        traits_of(record.order).installs,
         isinstance(record.order, BootOrder),
         record.begin,
         times.get(record.number) if node.state is OperationState.RUNNING else None,

@@ -20,12 +20,12 @@ from plasmatui.model.order import command_line
 from plasmatui.model.repairs import AFTER_COMMAND, AFTER_FAILURE, FAILED_INSTALLATION, FAILED_OPERATION, FAILED_UPDATE
 from plasmatui.model.retries import can_start_anew
 from plasmatui.model.retry_evidence import has_booted_since, has_stopped_halfway, is_cause_gone, unread_changes
+from plasmatui.model.traits import Subject
 from plasmatui.report.operation import asks, reason
 
 LAST_LINES = 3
 
 _FIX = "Fix the cause."
-_INSTALLATIONS = ("provision", "add", "install", "reprovision", "replace")
 
 
 def run(order: Order, node: str, why: str = "") -> Run:
@@ -95,7 +95,7 @@ def basis_of(node: str, failure: FailedOperation) -> Basis:
 
 def recipe_after(failure: FailedOperation) -> Recipe:
     """Return the section of the manual that says how to go on after this failure."""
-    return FAILED_INSTALLATION if failure.kind in _INSTALLATIONS else AFTER_FAILURE
+    return FAILED_INSTALLATION if failure.traits.installs else AFTER_FAILURE
 
 
 def after_failure(
@@ -133,7 +133,7 @@ def _before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe
     if failure.wipes and state.holds_system:
         what = f"{_FIX} Retry only if you still want to overwrite its data."
         return _after(node, failure, what, recipe, f"{node} still holds its system.")
-    if failure.kind in ("boot", "power") and state.holds_system and is_up(state):
+    if Subject.BOOT in failure.traits.subjects and state.holds_system and is_up(state):
         return _after(node, failure, if_needed, recipe, f"{node} is running its installed system.")
     if node in failure.achieved:
         return _after_achieved(node, failure)

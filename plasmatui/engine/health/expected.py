@@ -23,7 +23,7 @@ from plasmatui.model.operation import (
     RollbackOrder,
     UpdateOrder,
 )
-from plasmatui.model.orders.bmc import RestartBmcOrder, SetBmcPasswordOrder
+from plasmatui.model.order import traits_of
 from plasmatui.model.step import Effect, Phase, PhaseState
 from plasmatui.model.words import INSTALLED, Lifecycle, OperationState, Power, PowerAction, StepResult
 from plasmatui.operations.update.known_marks import known_marks
@@ -90,7 +90,7 @@ class Expectations:
         row = self._row_of(state)
         if row is None or not any(effect.changes for effect in _effects(row)):
             return False
-        return isinstance(self._store.operations.header(state.operation).order, RestartBmcOrder | SetBmcPasswordOrder)
+        return traits_of(self._store.operations.header(state.operation).order).disrupts_bmc
 
     def observe(self, state: NodeState) -> None:
         """Forget what a person has asked for, once the node has left that state. Publish what is expected now."""

@@ -3,6 +3,7 @@
 from typing import Annotated
 
 from plasmatui.model.order import Act, BaseOrder, Option, order
+from plasmatui.model.traits import Retry, Traits
 from plasmatui.model.words import Role
 
 Services = Annotated[tuple[str, ...], Option("--service", "Only this service's data. Can be repeated.", "NAME")]
@@ -11,7 +12,15 @@ Place = Annotated[str, Option("", value="DIR", form="path")]
 RESTORE = Act("restore", "Restore", "from a backup; the old data is kept")
 
 
-@order("Back up", "data and configuration, node by node", level=2, role=Role.ADMIN, paced=False)
+@order(
+    "Back up",
+    "data and configuration, node by node",
+    level=2,
+    role=Role.ADMIN,
+    paced=False,
+    sentence="Back up {}",
+    traits=Traits(retry=Retry.ALWAYS),
+)
 class BackupOrder(BaseOrder, frozen=True, tag="backup"):
     """Back up data and configuration of SET.
 
@@ -65,6 +74,7 @@ class BackupOrder(BaseOrder, frozen=True, tag="backup"):
     letter="r",
     choice="restore: the others live",
     loss="Replaces their data.",
+    sentence="Restore {} from a backup",
 )
 class RestoreOrder(BaseOrder, frozen=True, tag="restore"):
     """Restore nodes from the backup in DIR.
@@ -88,6 +98,7 @@ class RestoreOrder(BaseOrder, frozen=True, tag="restore"):
     letter="c",
     choice="recover the cluster: all is lost",
     loss="Replaces their data.",
+    sentence="Restore the cluster from a backup, on {}",
 )
 class RecoverClusterOrder(BaseOrder, frozen=True, tag="recover-cluster"):
     """Restore a cluster whose voters have all lost their data.

@@ -3,10 +3,17 @@
 from typing import Annotated
 
 from plasmatui.model.order import BaseOrder, Option, order
+from plasmatui.model.traits import Retry, Traits
 from plasmatui.model.words import Role
 
 
-@order("Restart the BMC", "if it hangs; the machine keeps running", level=2)
+@order(
+    "Restart the BMC",
+    "if it hangs; the machine keeps running",
+    level=2,
+    sentence="Restart the BMC of {}",
+    traits=Traits(goes_to_bmc=True, disrupts_bmc=True),
+)
 class RestartBmcOrder(BaseOrder, frozen=True, tag="restart-bmc"):
     """Restart the BMCs of SET, not their machines.
 
@@ -15,9 +22,14 @@ class RestartBmcOrder(BaseOrder, frozen=True, tag="restart-bmc"):
 
 
 @order(
-    "Set BIOS settings", "from the profile; they apply at the next boot",
-    level=2, role=Role.ADMIN, steps=("read-bios", "set-bios", "verify-bios"),
-)  # fmt: skip
+    "Set BIOS settings",
+    "from the profile; they apply at the next boot",
+    level=2,
+    role=Role.ADMIN,
+    steps=("read-bios", "set-bios", "verify-bios"),
+    sentence="Set the BIOS settings of {}",
+    traits=Traits(retry=Retry.ALWAYS, goes_to_bmc=True),
+)
 class SetBiosOrder(BaseOrder, frozen=True, tag="set-bios"):
     """Give SET the BIOS settings of their profiles, or of --set.
 
@@ -35,9 +47,14 @@ class SetBiosOrder(BaseOrder, frozen=True, tag="set-bios"):
 
 
 @order(
-    "Change the BMC password", "a random one for each BMC, kept in a file",
-    level=2, role=Role.ADMIN, steps=("make-password", "set-password", "verify-password"),
-)  # fmt: skip
+    "Change the BMC password",
+    "a random one for each BMC, kept in a file",
+    level=2,
+    role=Role.ADMIN,
+    steps=("make-password", "set-password", "verify-password"),
+    sentence="Change the BMC password of {}",
+    traits=Traits(retry=Retry.ALWAYS, goes_to_bmc=True, disrupts_bmc=True),
+)
 class SetBmcPasswordOrder(BaseOrder, frozen=True, tag="set-bmc-password"):
     """Give each BMC of SET a new, random password.
 

@@ -6,6 +6,7 @@ import msgspec
 
 from plasmatui.model.order import Act, BaseOrder, Option, order
 from plasmatui.model.system import Disk, Flake, NixPath
+from plasmatui.model.traits import INSTALLATION, Retry, Subject, Traits
 from plasmatui.model.words import Role
 
 Firmware = Annotated[
@@ -29,7 +30,14 @@ INSTALL = Act(
 )  # fmt: skip
 
 
-@order("Boot", "the installer, or the system on disk", level=2, key="B", footer="boot")
+@order(
+    "Boot",
+    "the installer, or the system on disk",
+    level=2,
+    key="B",
+    footer="boot",
+    traits=Traits(retry=Retry.IF_BLANK, subjects=(Subject.BOOT,), goes_to_bmc=True, implies_boot=True),
+)
 class BootOrder(BaseOrder, frozen=True, tag="boot"):
     """Boot SET from the network and wait for the installer.
 
@@ -71,7 +79,16 @@ class NodeDisks(msgspec.Struct, frozen=True):
     seen: tuple[Disk, ...] = ()
 
 
-@order(INSTALL, level=3, role=Role.ADMIN, letter="i", choice="install on the running installer", loss="Wipes disks.")
+@order(
+    INSTALL,
+    level=3,
+    role=Role.ADMIN,
+    letter="i",
+    choice="install on the running installer",
+    loss="Wipes disks.",
+    sentence="Install NixOS on {}",
+    traits=INSTALLATION,
+)
 class InstallOrder(BaseOrder, frozen=True, tag="install"):
     """Install NixOS on SET, whose installers must be running, unless --kexec starts them.
 
@@ -88,7 +105,16 @@ class InstallOrder(BaseOrder, frozen=True, tag="install"):
     nix_path: NixPath = msgspec.UNSET
 
 
-@order(INSTALL, level=3, role=Role.ADMIN, letter="p", choice="boot, install and join", loss="Wipes disks.")
+@order(
+    INSTALL,
+    level=3,
+    role=Role.ADMIN,
+    letter="p",
+    choice="boot, install and join",
+    loss="Wipes disks.",
+    sentence="Boot the installer on {} and install",
+    traits=INSTALLATION,
+)
 class ProvisionOrder(BaseOrder, frozen=True, tag="provision"):
     """Make bare machines members of the cluster.
 
@@ -101,7 +127,16 @@ class ProvisionOrder(BaseOrder, frozen=True, tag="provision"):
     nix_path: NixPath = msgspec.UNSET
 
 
-@order(INSTALL, level=3, role=Role.ADMIN, letter="d", choice="add to running cluster", loss="Wipes disks.")
+@order(
+    INSTALL,
+    level=3,
+    role=Role.ADMIN,
+    letter="d",
+    choice="add to running cluster",
+    loss="Wipes disks.",
+    sentence="Install {} and join the running cluster",
+    traits=INSTALLATION,
+)
 class AddOrder(BaseOrder, frozen=True, tag="add"):
     """Add nodes of the inventory to the running cluster.
 

@@ -3,13 +3,20 @@
 from typing import Annotated
 
 from plasmatui.model.order import Act, BaseOrder, Option, order
+from plasmatui.model.traits import Retry, Traits
 from plasmatui.model.words import Role
 
 
 @order(
     Act("certs", "Rotate certificates", "from the cluster's CA, one service at a time"),
-    level=2, role=Role.ADMIN, words="certs rotate", work="certificates", everywhere=True,
-)  # fmt: skip
+    level=2,
+    role=Role.ADMIN,
+    words="certs rotate",
+    work="certificates",
+    everywhere=True,
+    sentence="Rotate the certificates of {}",
+    traits=Traits(retry=Retry.ALWAYS),
+)
 class CertsRotateOrder(BaseOrder, frozen=True, tag="certs-rotate"):
     """Give nodes new certificates, one service after the other.
 
@@ -27,8 +34,14 @@ class CertsRotateOrder(BaseOrder, frozen=True, tag="certs-rotate"):
 
 @order(
     Act("sshkeys", "Rotate the SSH key", "best for all nodes together"),
-    level=2, role=Role.ADMIN, words="sshkeys rotate", work="sshkeys", everywhere=True,
-)  # fmt: skip
+    level=2,
+    role=Role.ADMIN,
+    words="sshkeys rotate",
+    work="sshkeys",
+    everywhere=True,
+    sentence="Rotate the SSH key on {}",
+    traits=Traits(retry=Retry.ALWAYS),
+)
 class SshKeysRotateOrder(BaseOrder, frozen=True, tag="sshkeys-rotate"):
     """Replace the provisioning key.
 

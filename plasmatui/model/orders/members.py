@@ -7,6 +7,7 @@ import msgspec
 from plasmatui.model.order import Act, BaseOrder, Option, order
 from plasmatui.model.orders.boot import Firmware, NodeDisks
 from plasmatui.model.system import Flake, NixPath
+from plasmatui.model.traits import INSTALLATION, Subject, Traits
 from plasmatui.model.words import Role
 
 REPLACE = Act(
@@ -17,7 +18,12 @@ REPLACE = Act(
 )
 
 
-@order("Recover", "diagnose and fix", level=2)
+@order(
+    "Recover",
+    "diagnose and fix",
+    level=2,
+    traits=Traits(subjects=(Subject.GENERATION, Subject.RESTART), has_many_notes=True),
+)
 class RecoverOrder(BaseOrder, frozen=True, tag="recover"):
     """Find out what is wrong with nodes, and repair them.
 
@@ -44,7 +50,16 @@ class RecoverOrder(BaseOrder, frozen=True, tag="recover"):
         return "recover" if self.reboots else "recover --no-reboot"
 
 
-@order(REPLACE, level=3, role=Role.ADMIN, letter="r", choice="replace a dead node", loss="Wipes disks.")
+@order(
+    REPLACE,
+    level=3,
+    role=Role.ADMIN,
+    letter="r",
+    choice="replace a dead node",
+    loss="Wipes disks.",
+    sentence="Replace {} with a new installation",
+    traits=INSTALLATION,
+)
 class ReplaceOrder(BaseOrder, frozen=True, tag="replace"):
     """Replace dead nodes, under the same names.
 
@@ -60,7 +75,15 @@ class ReplaceOrder(BaseOrder, frozen=True, tag="replace"):
 
 
 @order(
-    REPLACE, level=3, role=Role.ADMIN, work="provision", letter="p", choice="wipe and reinstall", loss="Wipes disks."
+    REPLACE,
+    level=3,
+    role=Role.ADMIN,
+    work="provision",
+    letter="p",
+    choice="wipe and reinstall",
+    loss="Wipes disks.",
+    sentence="Drain, wipe and reinstall {}",
+    traits=INSTALLATION,
 )
 class ReprovisionOrder(BaseOrder, frozen=True, tag="reprovision"):
     """Install members of the cluster again.
@@ -80,6 +103,8 @@ class ReprovisionOrder(BaseOrder, frozen=True, tag="reprovision"):
     letter="d",
     choice="remove from cluster, with or without erasing",
     loss="With --erase, it erases their disks.",
+    sentence="Remove {} from the cluster for good",
+    traits=Traits(subjects=(Subject.WHOLE_NODE,), has_many_notes=True),
 )
 class DecommissionOrder(BaseOrder, frozen=True, tag="decommission"):
     """Remove nodes from the cluster for good.
@@ -109,7 +134,14 @@ class DecommissionOrder(BaseOrder, frozen=True, tag="decommission"):
         return "" if self.erase else "The disks keep their data."
 
 
-@order("Accept hardware", "a new board, or a renamed host", level=2, paced=False, steps=("accept",))
+@order(
+    "Accept hardware",
+    "a new board, or a renamed host",
+    level=2,
+    paced=False,
+    steps=("accept",),
+    sentence="Accept the new hardware of {}",
+)
 class AcceptOrder(BaseOrder, frozen=True, tag="accept"):
     """Accept that SET are the machines that answer now.
 

@@ -4,10 +4,18 @@ from typing import Annotated
 
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.order import BaseOrder, Option, order
+from plasmatui.model.traits import Retry, Subject, Traits
 from plasmatui.model.words import PowerAction
 
 
-@order("Power", "reboot, on, off, soft, cycle, reset", level=2, key="P", footer="power")
+@order(
+    "Power",
+    "reboot, on, off, soft, cycle, reset",
+    level=2,
+    key="P",
+    footer="power",
+    traits=Traits(subjects=(Subject.RESTART, Subject.BOOT), goes_to_bmc=True, implies_boot=True),
+)
 class PowerOrder(BaseOrder, frozen=True, tag="power"):
     """Change the power state of SET and wait until the BMC confirms it."""
 
@@ -20,7 +28,7 @@ class PowerOrder(BaseOrder, frozen=True, tag="power"):
         return f"power {self.action}"
 
 
-@order("Boot device", "for the next boot; nothing else", level=1)
+@order("Boot device", "for the next boot; nothing else", level=1, traits=Traits(goes_to_bmc=True))
 class BootDeviceOrder(BaseOrder, frozen=True, tag="bootdev"):
     """Set the boot device and read it back.
 
@@ -38,7 +46,13 @@ class BootDeviceOrder(BaseOrder, frozen=True, tag="bootdev"):
         return f"bootdev {self.boot.device}"
 
 
-@order("Identify light", "on the chassis", level=1)
+@order(
+    "Identify light",
+    "on the chassis",
+    level=1,
+    sentence="Switch the identify light of {}",
+    traits=Traits(retry=Retry.ALWAYS, goes_to_bmc=True),
+)
 class IdentifyOrder(BaseOrder, frozen=True, tag="identify"):
     """Switch on the identify light of SET."""
 

@@ -1,9 +1,17 @@
 """Orders that take members of the cluster out of service and back."""
 
 from plasmatui.model.order import BaseOrder, order
+from plasmatui.model.traits import Retry, Subject, Traits
 
 
-@order("Drain", "work moved, services stopped", level=2, key="D", footer="drain")
+@order(
+    "Drain",
+    "work moved, services stopped",
+    level=2,
+    key="D",
+    footer="drain",
+    traits=Traits(retry=Retry.ALWAYS, subjects=(Subject.DRAIN,), undone_by="undrain"),
+)
 class DrainOrder(BaseOrder, frozen=True, tag="drain"):
     """Take SET out of service.
 
@@ -15,7 +23,14 @@ class DrainOrder(BaseOrder, frozen=True, tag="drain"):
     """Nodes that are off, filled in by the plan."""
 
 
-@order("Undrain", "back into service", level=1, key="U", work="drain")
+@order(
+    "Undrain",
+    "back into service",
+    level=1,
+    key="U",
+    work="drain",
+    traits=Traits(retry=Retry.ALWAYS, subjects=(Subject.DRAIN,), undone_by="drain"),
+)
 class UndrainOrder(BaseOrder, frozen=True, tag="undrain"):
     """Bring drained SET back into service.
 

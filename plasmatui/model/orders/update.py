@@ -7,6 +7,7 @@ import msgspec
 from plasmatui.model.command import escaped
 from plasmatui.model.order import BaseOrder, Option, order
 from plasmatui.model.system import Flake, NixPath
+from plasmatui.model.traits import Retry, Subject, Traits
 from plasmatui.model.words import RebootRule
 
 MAX_COMMAND = 8000
@@ -58,7 +59,14 @@ WithoutWayBack = Annotated[
 ]  # fmt: skip
 
 
-@order("Roll out an update", "to the systems of the flake, rolling", level=2, key="O", paced=False)
+@order(
+    "Roll out an update",
+    "to the systems of the flake, rolling",
+    level=2,
+    key="O",
+    paced=False,
+    traits=Traits(retry=Retry.ALWAYS, subjects=(Subject.GENERATION,), undone_by="rollback"),
+)
 class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     """Update SET to the systems in the inventory's flake.
 
@@ -127,6 +135,7 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     level=2,
     work="restart",
     paced=False,
+    traits=Traits(subjects=(Subject.RESTART,), implies_boot=True),
 )
 class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
     """Reboot SET, one node after the other.
@@ -199,7 +208,14 @@ class RollbackTarget(msgspec.Struct, frozen=True):
     system: str
 
 
-@order("Roll back", "to an earlier generation", level=2, key="R", paced=False)
+@order(
+    "Roll back",
+    "to an earlier generation",
+    level=2,
+    key="R",
+    paced=False,
+    traits=Traits(retry=Retry.ALWAYS, subjects=(Subject.GENERATION,), undone_by="rollback"),
+)
 class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
     """Return SET to an earlier generation of its system.
 

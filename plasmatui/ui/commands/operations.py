@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord, Order, PowerOrder, UnknownOrder
+from plasmatui.model.order import traits_of
 from plasmatui.model.retries import can_start_anew, order_again
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.report.operation import asks, by_reason, counts, order_text
@@ -225,7 +226,6 @@ class OperationActions:
             self._bell.ring(new[0])
 
 
-_BACK = {"drain": "undrain", "undrain": "drain", "update": "rollback", "rollback": "rollback"}
 _POWER = {PowerAction.ON: PowerAction.OFF, PowerAction.OFF: PowerAction.ON, PowerAction.SOFT: PowerAction.ON}
 
 
@@ -233,7 +233,7 @@ def way_back(order: Order | UnknownOrder) -> tuple[str, PowerOrder | None] | Non
     """Return the action that undoes an order and its preset options, None if there is none."""
     if isinstance(order, PowerOrder):
         return ("power", PowerOrder(_POWER[order.action])) if order.action in _POWER else None
-    act = _BACK.get(str(order.__struct_config__.tag))
+    act = traits_of(order).undone_by
     return (act, None) if act else None
 
 

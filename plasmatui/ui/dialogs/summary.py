@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from plasmatui.model.operation import Plan, RecoverOrder
-from plasmatui.model.orders import ORDERS
+from plasmatui.model.order import traits_of
 from plasmatui.model.words import without_node
 from plasmatui.report import decision
 from plasmatui.report.brief import brief_lines
@@ -14,12 +12,9 @@ from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.standing import standing
 from plasmatui.ui.context import Context
 
-_WITH_MANY_NOTES: Final = ("install", "reprovision", "recover")
-"""Actions whose plans have a block of notes for every node, which would bury the risk."""
-
 
 def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLine]:
-    has_many_notes = ORDERS[type(plan.order)].act.id in _WITH_MANY_NOTES
+    has_many_notes = traits_of(plan.order).has_many_notes
     lines = brief_lines(context.glyphs, plan, node_notes=not has_many_notes)
     taking = [node for node in plan.nodes if not node.skipped]
     if isinstance(plan.order, RecoverOrder) and taking:

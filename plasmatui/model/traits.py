@@ -1,0 +1,60 @@
+"""What sort of operation something is. Each operation states this in its declaration, in `model/orders/`."""
+
+from enum import Enum, auto
+from typing import Final
+
+import msgspec
+
+
+class Retry(Enum):
+    """When a retry only does what a failed operation has left undone, so that it may be suggested."""
+
+    NEVER = auto()
+    """A second run may do something twice, so a person decides."""
+
+    ALWAYS = auto()
+    """The operation converges on a state: a second run only finishes the first."""
+
+    IF_BLANK = auto()
+    """It brings a machine up, and can lose nothing while that has no system."""
+
+
+class Subject(Enum):
+    """What an operation is about. Its success supersedes a node's earlier failures with the same subject."""
+
+    GENERATION = auto()
+    RESTART = auto()
+    BOOT = auto()
+    """It only starts or stops the machine, so a retry is the same as running it anew."""
+
+    DRAIN = auto()
+    WHOLE_NODE = auto()
+    """It reinstalls or removes the node, and so supersedes every failure."""
+
+
+class Traits(msgspec.Struct, frozen=True, kw_only=True):
+    """The defaults are the cautious ones. They also stand for an operation that only a newer version knows.
+
+    Attributes:
+        installs: it installs an operating system.
+        goes_to_bmc: it is a request to the BMC. A node that the plan skips is recorded as failed, with the reason.
+        disrupts_bmc: the BMC may stop responding meanwhile, which raises no alert.
+        implies_boot: its name already says that the machine boots, so its plan does not repeat that.
+        has_many_notes: its plan has a block of notes for each node, which would bury the risk on a dialog's first page.
+        undone_by: the id of the menu entry that undoes it, or "".
+    """
+
+    retry: Retry = Retry.NEVER
+    subjects: tuple[Subject, ...] = ()
+    installs: bool = False
+    goes_to_bmc: bool = False
+    disrupts_bmc: bool = False
+    implies_boot: bool = False
+    has_many_notes: bool = False
+    undone_by: str = ""
+
+
+DEFAULT_TRAITS: Final = Traits()
+INSTALLATION: Final = Traits(
+    retry=Retry.IF_BLANK, subjects=(Subject.WHOLE_NODE,), installs=True, implies_boot=True, has_many_notes=True
+)
