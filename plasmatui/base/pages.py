@@ -88,9 +88,24 @@ class Page:
         return sections
 
     def section(self, heading: str) -> Section | None:
-        """Return the section with exactly this heading or anchor."""
+        """Return the section with exactly this heading or anchor. One that has moved may be on another page."""
         anchor = anchor_of(heading)
+        return self._section_here(anchor) or self.moved_sections().get(anchor)
+
+    def _section_here(self, anchor: str) -> Section | None:
         return next((section for section in self.sections() if section.anchor == anchor), None)
+
+    def moved_sections(self) -> dict[str, Section]:
+        """Return the sections that were renamed or moved away since a release, by their former anchors."""
+        from plasmatui import knowledge  # it loads YAML, which most commands do without
+
+        moved = {}
+        for former, target in knowledge.load("moved_sections").get(self.name, {}).items():
+            name, _, anchor = target.partition("#")
+            page = find_page(name)
+            if page is not None and (section := page._section_here(anchor)):
+                moved[former] = section
+        return moved
 
     def linked_file(self, target: str) -> Path:
         """Return the file that a link of this page leads to."""

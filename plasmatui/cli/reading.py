@@ -55,7 +55,7 @@ def help_(topic: tuple[str, ...], lists: bool, searches: bool) -> int:
         name, _, anchor = topic[0].partition("#")
         page = _page_named(name)
         heading = " ".join((anchor, *topic[1:])).strip()
-        text = _heading_list(page) if lists else page_text(page, _text_under(page, heading), width)
+        text = _heading_list(page) if lists else _text_under(page, heading, width)
     if sys.stdout.isatty() and len(text.splitlines()) >= terminal.lines:
         click.echo_via_pager(text)
     else:
@@ -73,23 +73,28 @@ def _page_named(name: str) -> Page:
     return page
 
 
-def _text_under(page: Page, heading: str) -> str:
-    """Return the section with this heading, or else all sections whose headings have its words."""
+def _text_under(page: Page, heading: str, width: int) -> str:
     if not heading:
-        return page.text()
+        return page_text(page, page.text(), width)
+    return "\n\n".join(page_text(section.page, section.text, width) for section in _sections_named(page, heading))
+
+
+def _sections_named(page: Page, heading: str) -> list[Section]:
+    """Return the section with this heading, or else all sections whose present or former headings have its words."""
     exact = page.section(heading)
     if exact is not None:
-        return exact.text
+        return [exact]
     words = anchor_of(heading).split("-")
     found: list[Section] = []
-    for section in page.sections()[1:]:
+    present = [(section.anchor, section) for section in page.sections()[1:]]
+    for anchor, section in (*present, *page.moved_sections().items()):
         is_included = any(section.text in earlier.text for earlier in found)
-        if not is_included and all(word in section.anchor for word in words):
+        if not is_included and all(word in anchor for word in words):
             found.append(section)
     if not found:
         hint = f"`{help_command(topic_of(page))} --list` lists its headings"
         raise Failure(USAGE, f"the page {page.name} has no heading with {heading!r}", hint)
-    return "".join(section.text for section in found)
+    return found
 
 
 def _page_list() -> str:

@@ -8,7 +8,7 @@ each folder gives the entries their type.
 | `nix/` | `nix/failrules.py` |
 | `guesses.yaml` | `suspicion.py` |
 | `formats.yaml` | `log_formats` |
-| `topics.yaml` | `base/pages.py` |
+| `topics.yaml`, `moved_sections.yaml` | `base/pages.py` |
 
 `words.py` and `literals.py` choose the few patterns that are tried on a line.
 """

@@ -81,6 +81,7 @@ class DocsScreen(PacedScreen[None]):
     def _show(self, place: Place) -> None:
         self._place = place
         try:
+            self._place = place = _redirected(place)
             title, lines = _found(place.query) if place.query else _read(place, self.app.size.width - 1)
         except (OSError, UnicodeDecodeError) as error:
             title = "Manual"
@@ -165,6 +166,14 @@ class DocsScreen(PacedScreen[None]):
         self._show(place)
         self.pane.choose(link)
         self.call_after_refresh(self.pane.scroll_to, y=top, animate=False, force=True)
+
+
+def _redirected(place: Place) -> Place:
+    """Return the place on the page that has its section now, because links are relative to that page."""
+    page = find_page(place.page)
+    if page is not None and place.heading and (section := page.section(place.heading)):
+        return replace(place, page=section.page.name, heading=section.heading)
+    return place
 
 
 def _read(place: Place, width: int) -> tuple[str, list[TextLine]]:

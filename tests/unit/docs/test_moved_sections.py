@@ -1,0 +1,40 @@
+"""A pointer into the manual that a released version printed still leads to its text."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from plasmatui import knowledge
+from plasmatui.base.pages import find_page
+from plasmatui.cli.main import run
+
+RELEASED = json.loads((Path(__file__).parents[2] / "data/released/headings.json").read_text())
+"""The anchors of each hand-written page. Those of generated pages are names, which test_released.py checks."""
+
+
+def test_every_released_heading_is_found():
+    lost = [
+        f"{page}#{anchor}"
+        for page, anchors in RELEASED.items()
+        for anchor in anchors
+        if find_page(page).section(anchor) is None
+    ]
+    assert lost == [], "add these to plasmatui/knowledge/moved_sections.yaml"
+
+
+def test_every_redirect_has_a_target():
+    for page, targets in knowledge.load("moved_sections").items():
+        assert find_page(page).moved_sections().keys() == targets.keys()
+
+
+@pytest.mark.parametrize(
+    ("pointer", "heading"),
+    [
+        ("hooks be-told-of-faults", "## Send alerts by webhook or mail"),
+        ("docs/repair.md#a-new-board-or-card", "## Replace a mainboard or NIC"),
+    ],
+)
+def test_help_follows_an_old_pointer(capsys, pointer, heading):
+    assert run(["help", *pointer.split()]) == 0
+    assert capsys.readouterr().out.startswith(f"{heading}\n")
