@@ -53,6 +53,17 @@ operations:
   two-orders-for-one-node: operations#two-operations-on-one-node
   faults-that-pass: operations#automatic-retries
 repair:
+  find-out-why-a-node-restarts: restarts#find-out-why-a-node-restarts
+  restart-automatically: restarts#restart-automatically
+  finish-a-failed-installation: services#finish-a-failed-installation
+  go-on-after-a-failed-operation: services#go-on-after-a-failed-operation
+  wait-for-other-work-on-a-node: services#wait-for-other-work-on-a-node
+  fix-a-service-that-fails-its-health-check: services#fix-a-service-that-fails-its-health-check
+  start-a-service-that-was-stopped: services#start-a-service-that-was-stopped
+  fix-a-failed-unit: services#fix-a-failed-unit
+  free-a-full-file-system: disks#free-a-full-file-system
+  replace-a-drive-that-the-bmc-reports: disks#replace-a-drive-that-the-bmc-reports
+  replace-a-mirrors-disk: disks#replace-a-mirrors-disk
   a-new-board-or-card: repair#replace-a-mainboard-or-nic
 symptoms:
   an-order-is-refused-or-does-not-go-on: symptoms#an-operation-is-refused-or-stuck

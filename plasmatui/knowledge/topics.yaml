@@ -288,6 +288,13 @@ disks:
   replace-a-disk-that-still-works: SMART failure what to do, remove disk from array
   bring-back-a-missing-file-system: >-
     disk disappeared, not mounted, pool not imported, nofail, boot with missing disk, inactive array
+  replace-a-mirrors-disk: >-
+    degraded RAID1, rebuild array, resilver, failed disk, hot swap disk, identify disk by serial number, larger disk,
+    resync
+  replace-a-drive-that-the-bmc-reports: PERC, Smart Array, predictive failure, RAID battery, drive bay
+  free-a-full-file-system: >-
+    no space left, boot partition full, nix store size, garbage collection, old kernels, delete old generations, out of
+    inodes, journal size
 guards:
   the-plan-has-changed: overwrite a colleague's deployment, edit during deployment
   identity: wrong machine, deployed to wrong host, hostname mismatch
@@ -310,26 +317,21 @@ repair:
     does not boot, last known good, server does not boot after an update
   choose-an-older-generation-by-hand: previous generation in boot menu
   bring-back-a-node-that-is-in-the-installer: returns to installer after reboot
-  restart-automatically: >-
-    hardware watchdog, automatic reboot of a hung node, RuntimeWatchdogSec, power restore policy, AC power recovery,
-    reboot on panic, self-healing
-  find-out-why-a-node-restarts: >-
-    random reboots, unexpected reboot, watchdog, reboot loop, crashes periodically, post-mortem, crash logs of previous
-    boot
   log-in-on-the-console: >-
     default root password, locked out, forgot password, default user, root account is locked, emergency shell password
   replace-a-mainboard-or-nic: MAC address changed, new network card, move disks to new machine, interface name changed
   rescue-a-system: >-
     reinstall bootloader, GRUB rescue, fsck, corrupt file system, reset root password, Nix store corruption, repair
     store, install-bootloader, EFI boot entry missing, live USB
-  replace-a-mirrors-disk: >-
-    degraded RAID1, rebuild array, resilver, failed disk, hot swap disk, identify disk by serial number, larger disk,
-    resync
-  replace-a-drive-that-the-bmc-reports: PERC, Smart Array, predictive failure, RAID battery, drive bay
-  free-a-full-file-system: >-
-    no space left, boot partition full, nix store size, garbage collection, old kernels, delete old generations, out of
-    inodes, journal size
+services:
   fix-a-failed-unit: service does not start, service logs
+restarts:
+  restart-automatically: >-
+    hardware watchdog, automatic reboot of a hung node, RuntimeWatchdogSec, power restore policy, AC power recovery,
+    reboot on panic, self-healing
+  find-out-why-a-node-restarts: >-
+    random reboots, unexpected reboot, watchdog, reboot loop, crashes periodically, post-mortem, crash logs of previous
+    boot
 symptoms:
   the-bmc-does-not-answer: >-
     unable to establish IPMI session, RMCP, connection refused, authentication failed, RAKP error, unauthorized name,

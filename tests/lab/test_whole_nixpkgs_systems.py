@@ -117,7 +117,7 @@ in {
 
 def test_watchdog_is_armed_after_the_initrd_and_yields_to_crash_dumps_and_other_modules(evaluate, tmp_path):  # noqa: F811
     rendered(tmp_path, INVENTORY)
-    turn_off, turn_on = manual.files("repair", "Restart automatically", "nix")
+    turn_off, turn_on = manual.files("restarts", "Restart automatically", "nix")
     crash_dump = "boot.crashDump.enable = true;"
     as_srvos = 'systemd.settings.Manager.RuntimeWatchdogSec = nixpkgs.lib.mkDefault "15s";'
     modules = " ".join(f"{{ {lines} }}" for lines in (turn_off, crash_dump, crash_dump + turn_on, as_srvos))

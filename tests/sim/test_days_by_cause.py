@@ -161,8 +161,8 @@ def test_guard_lets_only_a_voter_pass_that_is_seen_to_be_down(events, line, code
 
 def recipe_of_step(day, heading):
     """Check that the node's step leads to this recipe, and return its commands. This site cannot serve `ssh`."""
-    assert day.site.json("nodes")["nodes"][NODE]["next_step"]["recipe"] == help_command("repair", heading)
-    lines = manual.commands("repair", heading)
+    assert day.site.json("nodes")["nodes"][NODE]["next_step"]["recipe"] == help_command("services", heading)
+    lines = manual.commands("services", heading)
     return [line.removeprefix("plasmatui ").replace("node07", NODE).replace("NUMBER", "1") for line in lines]
 
 

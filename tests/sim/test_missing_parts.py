@@ -42,7 +42,7 @@ def test_a_data_disk_that_vanishes_raises_one_alert_and_so_does_its_return(site,
 
 
 def test_the_recipe_for_a_failed_unit(site, messages):
-    recipe = manual.commands("repair", "Fix a failed unit")
+    recipe = manual.commands("services", "Fix a failed unit")
     look, log, restart, look_again = (line.replace("node07", "node02").split()[1:] for line in recipe)
     site.rack.fault("node02", "unit-failed")
     assert site.cli(*look).code == 3

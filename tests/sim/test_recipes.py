@@ -227,7 +227,7 @@ def test_failed_supply_is_silenced_and_replaced(site):
 
 
 def test_node_is_in_service_again_after_the_swap_of_a_drive(site):
-    output = follow(site, *manual.commands("repair", "Replace a drive that the BMC reports"))
+    output = follow(site, *manual.commands("disks", "Replace a drive that the BMC reports"))
     assert "Drive 0" in output
     assert "drained" not in follow(site, "nodes node07")
 
@@ -236,7 +236,7 @@ def test_old_generations_are_deleted(site):
     for number in range(2):
         (site.flake / "nodes/node07/local.nix").write_text(f"{{ }} # {number}")
         follow(site, "update node07")
-    follow(site, *(line.replace("NUMBERS", "2") for line in manual.commands("repair", "Free a full file system")))
+    follow(site, *(line.replace("NUMBERS", "2") for line in manual.commands("disks", "Free a full file system")))
     system = site.machines[0].system
     assert (list(system.generations), system.default) == ([1, 3], 3)
 

@@ -54,7 +54,7 @@ def test_node_keeps_its_system_through_a_dead_disk_a_new_board_and_a_rescue(site
     site.rack.fault(machine.name, "mirror-degraded")
     look, _shell, update, look_again = on_host(DISK)
     assert site.cli(*look.split()).code == FAILED
-    assert "help repair replace-a-mirrors-disk" in site.type("nodes node07 --json").out
+    assert "help disks replace-a-mirrors-disk" in site.type("nodes node07 --json").out
     replace_in(site.inventory, machine.disks[1].by_id, "/dev/disk/by-id/new")
     site.rack.clear(machine.name)
     follow(site, [update])

@@ -1,4 +1,4 @@
-"""The commands of the page "When something breaks"."""
+"""The commands of the repair recipes."""
 
 from tests.support.manual import commands
 
@@ -8,14 +8,18 @@ MENU = "Choose an older generation by hand"
 RESCUE, DISK = "Rescue a system", "Replace a mirror's disk"
 
 
+def _commands(heading):
+    return commands("disks" if heading == DISK else "repair", heading)
+
+
 def on_host(heading):
     """Return the arguments of each plasmatui command."""
-    return [line.removeprefix("plasmatui ") for line in commands("repair.md", heading) if line.startswith("plasmatui ")]
+    return [line.removeprefix("plasmatui ") for line in _commands(heading) if line.startswith("plasmatui ")]
 
 
 def on_node(heading, layout):
     """Return the other lines. One that follows a comment is only for the layout which that names."""
-    lines = commands("repair.md", heading)
+    lines = _commands(heading)
     return [
         line
         for before, line in zip(["", *lines], lines, strict=False)

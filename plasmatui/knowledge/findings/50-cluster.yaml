@@ -80,7 +80,7 @@ findings:
     remedy: >-
       For more, read `plasmatui sel NODE`. On the node, read the end of the previous boot with `journalctl -b -1 -e`, and
       a panic's whole log in /var/lib/systemd/pstore or /sys/fs/pstore.
-    recipe: {page: repair, heading: Find out why a node restarts}
+    recipe: {page: restarts, heading: Find out why a node restarts}
     seen: >-
       It has a new boot id, no operation has restarted it, and its journal shows no shutdown. The cause comes from its
       console, pstore, its watchdog and its BMC's event log. This warning raises one alert, and ends after an hour.
@@ -96,7 +96,7 @@ findings:
     remedy: >-
       Read `plasmatui sel NODE` and `plasmatui timeline NODE`. If the restarts began with an update, suspect its kernel.
       Otherwise check the node's power, cooling and memory.
-    recipe: {page: repair, heading: Find out why a node restarts}
+    recipe: {page: restarts, heading: Find out why a node restarts}
     seen: It has restarted twice within an hour, as in `restarted`. The fault ends when it has run for an hour.
     example:
       - 3 restarts within 10m
@@ -110,7 +110,7 @@ findings:
       Run `plasmatui sensors NODE`, and check or replace the part. To silence a known fault, add the sensor's name to
       the node's `ignore_sensors`.
     recipe: {page: repair, heading: Replace a power supply or a fan}
-    disk_recipe: {page: repair, heading: Replace a drive that the BMC reports}
+    disk_recipe: {page: disks, heading: Replace a drive that the BMC reports}
     seen: >-
       A sensor of a running machine is critical, a power supply or drive has a warning, redundancy is lost, a power
       supply or fan that was there is gone, or a RAID controller is critical although its drives are well.
@@ -158,7 +158,7 @@ findings:
     remedy: >-
       Run `plasmatui ssh NODE -- df -h`, or `df -i` for inodes. On the node, `nix-collect-garbage` frees the store. If
       the file system is meant to be full, add its mount point to the node's `ignore_sensors`.
-    recipe: {page: repair, heading: Free a full file system}
+    recipe: {page: disks, heading: Free a full file system}
     seen: Less than 2 % of the bytes or inodes of a local, writable file system is free.
     example:
       - 0 B of 100 GB free on /
@@ -252,9 +252,9 @@ findings:
     machine: unit
     cause: A systemd unit has failed, or crashes again and again.
     remedy: >-
-      Read its log on the node with `journalctl -u UNIT`, and follow `plasmatui help repair fix-a-failed-unit`. If the
+      Read its log on the node with `journalctl -u UNIT`, and follow `plasmatui help services fix-a-failed-unit`. If the
       failure does not matter, list the unit in `policy.ignore_units`.
-    recipe: {page: repair, heading: Fix a failed unit}
+    recipe: {page: services, heading: Fix a failed unit}
     seen: >-
       For two minutes, a unit has been failed, or has kept crashing and restarting. A run that ends well is no crash.
       Units of `policy.ignore_units`, users' sessions, and the getty of a serial port that does not exist do not count.
@@ -267,9 +267,9 @@ findings:
     machine: unit
     cause: A systemd unit has failed or keeps restarting, and raises no alert yet.
     remedy: >-
-      Read its log on the node with `journalctl -u UNIT`, and follow `plasmatui help repair fix-a-failed-unit`. If the
+      Read its log on the node with `journalctl -u UNIT`, and follow `plasmatui help services fix-a-failed-unit`. If the
       failure does not matter, list the unit in `policy.ignore_units`.
-    recipe: {page: repair, heading: Fix a failed unit}
+    recipe: {page: services, heading: Fix a failed unit}
     seen: >-
       The unit has been failing for less than two minutes. Or it had failed before plasmatui was upgraded to a version
       that raises alerts for units, and has not recovered since. Or it used to run steadily and now restarts again and
@@ -374,12 +374,12 @@ findings:
 
   - id: mirror-degraded
     severity: error
-    recipe: {page: repair, heading: Replace a mirror's disk}
+    recipe: {page: disks, heading: Replace a mirror's disk}
     machine: disk
     verdict: needs-part
     cause: A disk or an array has a fault. If another disk fails, data may be lost.
     remedy: >-
-      Follow `plasmatui help repair replace-a-mirrors-disk`, or for btrfs `plasmatui help disks replace-a-btrfs-disk`. An
+      Follow `plasmatui help disks replace-a-mirrors-disk`, or for btrfs `plasmatui help disks replace-a-btrfs-disk`. An
       array that is being rebuilt only needs time.
     seen: md, ZFS or btrfs reports a failed or missing disk, errors of a disk or of data, or an array that has stopped.
     example:

@@ -151,6 +151,8 @@ class DocsScreen(PacedScreen[None]):
         page = (here.linked_page(target) if here is not None else None) or find_page(file)
         if page is not None and page == here and not self._place.query:
             self._go(replace(self._place, heading=anchor))
+        elif page is not None and page.folder == "repair":  # the next recipe is for the same node
+            self._go(Place(page.name, anchor, names=self._place.names))
         else:
             self._go(Place(file if page is None else page.name, anchor))
 

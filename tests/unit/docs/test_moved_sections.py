@@ -33,8 +33,15 @@ def test_every_redirect_has_a_target():
     [
         ("hooks be-told-of-faults", "## Send alerts by webhook or mail"),
         ("docs/repair.md#a-new-board-or-card", "## Replace a mainboard or NIC"),
+        ("repair fix-a-failed-unit", "## Fix a failed unit"),
+        ("repair mirror", "## Replace a mirror's disk"),
     ],
 )
 def test_help_follows_an_old_pointer(capsys, pointer, heading):
     assert run(["help", *pointer.split()]) == 0
     assert capsys.readouterr().out.startswith(f"{heading}\n")
+
+
+def test_links_of_a_moved_section_are_relative_to_its_new_page(capsys):
+    assert run(["help", "repair", "restart-automatically"]) == 0
+    assert "plasmatui help restarts find-out-why-a-node-restarts" in capsys.readouterr().out
