@@ -4,6 +4,7 @@ readme:
   when-another-tool-is-the-better-choice: readme#compared-with-other-tools
   try-it-on-a-vm: virtual-machines#virtual-machines
 how-it-works:
+  the-states-of-a-node: lifecycle#the-states-of-a-node
   the-jump-host-and-its-networks: how-it-works#the-management-host-and-its-networks
   which-ports-must-be-open: how-it-works#which-firewall-ports-must-be-open
   from-an-order-to-its-result: how-it-works#from-a-command-to-its-result
@@ -81,3 +82,5 @@ extending:
   add-an-action-of-the-screen: extending#add-an-action-of-the-tui
 testing:
   the-generated-system-booted-from-its-disks: testing#what-it-was-tested-on
+rented:
+  what-is-checked-before-the-wipe: network-trial#what-is-checked-before-the-wipe

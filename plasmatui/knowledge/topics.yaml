@@ -13,7 +13,6 @@ how-it-works:
   what-needs-the-internet: nodes without internet access, outbound connections, NAT
   the-sites-folder: config directory, data directory, state location, where files are stored, version control
   if-the-management-host-fails: lost state file, single point of failure, provisioning server down
-  the-states-of-a-node: state machine, status meaning, life cycle
 import:
   import-a-list: bulk add nodes, spreadsheet, CSV, NetBox, Ansible inventory, CMDB, dynamic inventory
   find-bmcs-on-the-network: scan subnet, automatic discovery of BMCs, enlist machines automatically
@@ -51,7 +50,6 @@ rented:
   which-network-settings-are-kept: >-
     network lost after install, preserve static IP, gateway outside subnet, IPv6 not working after install, no default
     route, Hetzner network
-  what-is-checked-before-the-wipe: no network after kexec, VLAN or bond in kexec installer
   when-a-server-does-not-come-back: >-
     locked out of VPS, Hetzner rescue, cannot SSH after install, unreachable after reboot, droplet
 virtual-machines:
@@ -332,6 +330,10 @@ restarts:
   find-out-why-a-node-restarts: >-
     random reboots, unexpected reboot, watchdog, reboot loop, crashes periodically, post-mortem, crash logs of previous
     boot
+network-trial:
+  what-is-checked-before-the-wipe: no network after kexec, VLAN or bond in kexec installer
+lifecycle:
+  the-states-of-a-node: state machine, status meaning, life cycle
 symptoms:
   the-bmc-does-not-answer: >-
     unable to establish IPMI session, RMCP, connection refused, authentication failed, RAKP error, unauthorized name,

@@ -1,4 +1,4 @@
-"""The README's "A virtual machine", typed on the lab's Debian 12 with ufw: real libvirt, up to the installer's login.
+"""The manual's "A virtual machine", typed on the lab's Debian 12 with ufw: real libvirt, up to the installer's login.
 
 It downloads libvirt's packages from this machine's Debian mirror.
 """
@@ -37,8 +37,8 @@ for each in proc/sys/net sys/class/net sys/devices/virtual/net; do mount --bind 
 pytestmark = [*REAL_NODE, pytest.mark.vm]
 
 
-def readme_commands() -> list[str]:
-    section = (SOURCES / "README.md").read_text().partition("### A virtual machine")[2].partition("\n#")[0]
+def documented_commands() -> list[str]:
+    section = (SOURCES / "docs/start/virtual-machines.md").read_text().partition("```")[0]
     return [" ".join(line.split()) for line in re.findall(r"(?m)^    .+", section.replace("\\\n", ""))]
 
 
@@ -73,8 +73,8 @@ def lab(tmp_path):
         print(lab.logs())  # noqa: T201 - shown if the test failed
 
 
-def test_the_readme_s_lines_lead_to_the_installer_on_a_virtual_machine(lab: JumpLab) -> None:
-    commands = readme_commands()
+def test_the_documented_commands_lead_to_the_installer_on_a_virtual_machine(lab: JumpLab) -> None:
+    commands = documented_commands()
     terminal = lab.log_in()
     provide_packages(lab, commands[0].partition("apt install")[2].split())
     lab.ssh(f"echo {SUDO_PASSWORD} | sudo -S sh -ec {shlex.quote(OWN_NETWORK_FILES)}").check_returncode()

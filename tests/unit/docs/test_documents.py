@@ -99,5 +99,5 @@ def test_generated_pages_are_current(name: str) -> None:
 
 
 def test_every_lifecycle_is_explained() -> None:
-    text = find_page("how-it-works").section("The states of a node").text
+    text = find_page("lifecycle").text()
     assert [lifecycle for lifecycle in Lifecycle if f"`{lifecycle}`" not in text] == []
