@@ -54,10 +54,11 @@ operations:
   two-orders-for-one-node: operations#two-operations-on-one-node
   faults-that-pass: operations#automatic-retries
 repair:
+  bring-back-nodes-that-fell-silent-together: repair#bring-back-nodes-that-became-unreachable-together
   find-out-why-a-node-restarts: restarts#find-out-why-a-node-restarts
   restart-automatically: restarts#restart-automatically
   finish-a-failed-installation: services#finish-a-failed-installation
-  go-on-after-a-failed-operation: services#go-on-after-a-failed-operation
+  go-on-after-a-failed-operation: services#continue-after-a-failed-operation
   wait-for-other-work-on-a-node: services#wait-for-other-work-on-a-node
   fix-a-service-that-fails-its-health-check: services#fix-a-service-that-fails-its-health-check
   start-a-service-that-was-stopped: services#start-a-service-that-was-stopped
@@ -84,3 +85,7 @@ testing:
   the-generated-system-booted-from-its-disks: testing#what-it-was-tested-on
 rented:
   what-is-checked-before-the-wipe: network-trial#what-is-checked-before-the-wipe
+services:
+  go-on-after-a-failed-operation: services#continue-after-a-failed-operation
+diagnosis:
+  reasons-against-an-act: diagnosis#what-blocks-an-action

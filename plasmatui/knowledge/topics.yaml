@@ -326,7 +326,7 @@ services:
 restarts:
   restart-automatically: >-
     hardware watchdog, automatic reboot of a hung node, RuntimeWatchdogSec, power restore policy, AC power recovery,
-    reboot on panic, self-healing
+    reboot on panic, self-healing, power outage, power failure, blackout, power on after power loss
   find-out-why-a-node-restarts: >-
     random reboots, unexpected reboot, watchdog, reboot loop, crashes periodically, post-mortem, crash logs of previous
     boot

@@ -32,7 +32,7 @@ from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import PowerAction
 
 DOWN: Final = Recipe("repair", "Bring back a node that is down")
-TOGETHER: Final = Recipe("repair", "Bring back nodes that fell silent together")
+TOGETHER: Final = Recipe("repair", "Bring back nodes that became unreachable together")
 NO_BOOT: Final = Recipe("repair", "Bring back a node that no longer boots")
 OLDER_GENERATION: Final = Recipe("repair", "Choose an older generation by hand")
 CONSOLE: Final = Recipe("repair", "Log in on the console")
@@ -48,7 +48,7 @@ AFTER_COMMAND: Final = Recipe("tasks/drain", "When a command fails, or a node do
 MISSING_STORAGE: Final = Recipe("disks", "Bring back a missing file system")
 FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
 FAILED_INSTALLATION: Final = Recipe("services", "Finish a failed installation")
-AFTER_FAILURE: Final = Recipe("services", "Go on after a failed operation")
+AFTER_FAILURE: Final = Recipe("services", "Continue after a failed operation")
 OTHER_WORK: Final = Recipe("services", "Wait for other work on a node")
 FAILED_OPERATION: Final = Recipe("symptoms", "An operation is refused or stuck")
 

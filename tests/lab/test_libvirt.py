@@ -1,4 +1,4 @@
-"""The manual's "A virtual machine", typed on the lab's Debian 12 with ufw: real libvirt, up to the installer's login.
+"""The manual's "Virtual machines", typed on the lab's Debian 12 with ufw: real libvirt, up to the installer's login.
 
 It downloads libvirt's packages from this machine's Debian mirror.
 """

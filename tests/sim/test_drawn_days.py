@@ -215,7 +215,7 @@ def test_dead_switch_is_one_alert_with_a_step_for_a_person_and_recover_restarts_
         day.story.switch_fails(None, seconds=1300)
         day.story.order("recover node01")
         day.story.wait(1200)
-        assert steps_of(day) == ["plasmatui help repair bring-back-nodes-that-fell-silent-together"]
+        assert steps_of(day) == ["plasmatui help repair bring-back-nodes-that-became-unreachable-together"]
         assert len({alert.text for alert in day.site.alerts if not alert.id.startswith("operation")}) == 1
         assert "Their BMCs answer" in day.site.alerts[-1].text
         day.finish()

@@ -35,7 +35,7 @@ NAMED_BY_BMC = {"thermal-trip": "overheated", "lid-open": "lid is open"}
 
 AT_THE_CONSOLE = (
     DOWN,
-    "bring-back-nodes-that-fell-silent-together",
+    "bring-back-nodes-that-became-unreachable-together",
     "choose-an-older-generation-by-hand",
     "log-in-on-the-console",
     AT_HOSTER,

@@ -90,6 +90,7 @@ def test_synonyms_have_one_or_two_words() -> None:
         ("unattended update", r"OnCalendar"),
         ("rolling reboot", r"plasmatui reboot @"),
         ("high availability", r"shared:"),
+        ("power outage", r"power restore policy"),
         ("webhook", r"notify"),
         ("RBAC", r"`viewer`"),
         ("SMART", r"smartctl"),

@@ -315,7 +315,7 @@ def test_symptom_has_the_recipe_for_that_very_problem(fields, heading):
 
 
 @pytest.mark.parametrize(
-    ("kind", "heading"), [("install", "Finish a failed installation"), ("backup", "Go on after a failed operation")]
+    ("kind", "heading"), [("install", "Finish a failed installation"), ("backup", "Continue after a failed operation")]
 )
 def test_failed_operation_has_the_recipe_of_its_kind(kind, heading):
     step = site(node("n1"), failed=(failure(kind, is_retry=True),)).next_step("n1")
