@@ -85,13 +85,13 @@ _MOVES = {
         """,
         "members": """
             drain vms=workloads health gate members membership serviceturn=service_pause recover condition
-            startagain=start_again
+            startagain=start_again rolling
         """,
         "power": """
             power bootdev identify boot bootafter=boot_after netboot shutdown restartbmc
         """,
         "runner": """
-            runner run work desk=context endings history pacing rollout rolling plans ports site limits ssh
+            runner run work desk=context endings history pacing rollout plans ports site limits ssh
             local=local_jobs records passage=guard
         """,
         "update": """
@@ -307,6 +307,8 @@ _ELSEWHERE = {
     "plasmatui.ui.screens.tasks": "plasmatui.ui.screens.main",
     "plasmatui.cli.console_keys": "plasmatui.client.console_keys",
     "plasmatui.cli.console.keys": "plasmatui.client.console_keys",
+    "plasmatui.operations.runner.rolling": "plasmatui.operations.members.rolling",
+    "plasmatui.operations.power.cards": "plasmatui.operations.cards",
     "plasmatui.ui.timeline": "plasmatui.report.boot",
 }
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, Protocol, TypeVar
 
 from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.step import with_phases
@@ -25,6 +25,13 @@ class Leaves(Enum):
     OFF = "off"
 
 
+class CheckedPlans(NamedTuple):
+    """The plan of each node, and the notes that concern them all."""
+
+    plans: tuple[NodePlan, ...]
+    notes: tuple[str, ...]
+
+
 @dataclass(frozen=True)
 class Kind:
     """How one kind of order is planned and run.
@@ -39,6 +46,8 @@ class Kind:
         resumes: a restarted engine continues the operation; otherwise unfinished steps are marked as uncertain.
         look: completes the plan by querying nodes and services. Returns the order with what was found, and each
             node's plan.
+        preflight: checks the finished plans against what they need of the site, such as its boot servers. An order
+            that `downloads` must have one.
         waves: groups nodes into waves that run one after the other. If a node fails, no further wave starts.
         judge: replaces the guards for the plan of these nodes.
         by_cluster: level 3 is confirmed by typing the cluster's name.
@@ -81,6 +90,10 @@ class Kind:
     varies: Callable[[Any], dict[str, Any]] | None = None
     revives: bool = False
     decides: bool = False
+    preflight: Callable[[Order, tuple[NodePlan, ...], Site], Awaitable[CheckedPlans]] | None = None
+
+    def __post_init__(self) -> None:
+        assert self.preflight or not self.downloads, "a network boot needs preflight=check_network_boot"
 
     @property
     def is_rollout(self) -> bool:

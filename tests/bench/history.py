@@ -36,7 +36,7 @@ from plasmatui.model.operation import Order, Pace, PowerOrder, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, PowerAction, Stage
 from plasmatui.operations import kinds
-from plasmatui.operations.runner.rolling import wait_turn
+from plasmatui.operations.members.rolling import wait_turn
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.paths import engine_paths
 from plasmatui.watch.lines import store as lines

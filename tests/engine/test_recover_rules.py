@@ -15,9 +15,9 @@ from plasmatui.model.operation import NodePlan, RecoverOrder
 from plasmatui.model.words import Power, StepResult
 from plasmatui.operations.members import hosters_rescue, last_good, recover
 from plasmatui.operations.members.condition import Condition
+from plasmatui.operations.members.rolling import LeftOutError
 from plasmatui.operations.members.silence import SILENCE, Life, Signs
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.rolling import LeftOutError
 from tests.support.states import node
 from tests.support.stepwork import StepWork, answer, failure_of, in_turn
 

@@ -12,11 +12,11 @@ from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule, StepResult
 from plasmatui.operations.members.gate import SOAK, UnhealthyError
+from plasmatui.operations.members.rolling import LeftOutError
 from plasmatui.operations.members.silence import SILENCE, Life, Signs
 from plasmatui.operations.members.subject import RESET, Subject
 from plasmatui.operations.members.verdict import Faults, NodeHealth, Problem
 from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.rolling import LeftOutError
 from plasmatui.operations.update import go_back
 from plasmatui.operations.update.method import Change, Method, Target
 from tests.support.states import STOPPED, finding, node

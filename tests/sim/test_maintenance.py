@@ -14,7 +14,7 @@ from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodePlan, PowerOrder, RebootOrder, RecoverOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.operations.runner import rolling
+from plasmatui.operations.members import rolling
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.update import reboot_need, restart
 from plasmatui.remote.node_command import NodeCommand

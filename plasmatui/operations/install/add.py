@@ -11,6 +11,7 @@ from plasmatui.operations.install import provision
 from plasmatui.operations.install.first_boot import join_note
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.membership import CHECK_LIMIT, check_join, concerned, groups_now, why_not_join
+from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.runner.roles import left_by
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
@@ -44,7 +45,7 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     return plan if plan.skipped else provision.with_note(plan, await join_note(plan.node, site))
 
 
-@does(AddOrder, steps, powers=True, downloads=True, look=look, verb="wipe", vacant=True)
+@does(AddOrder, steps, powers=True, downloads=True, preflight=check_network_boot, look=look, verb="wipe", vacant=True)
 async def add(work: NodeWork, order: AddOrder) -> None:
     """Add the node to the cluster."""
     if work.is_planned("check-join") and work.history.was_begun("power-up"):

@@ -25,6 +25,7 @@ from plasmatui.operations.members import drain
 from plasmatui.operations.members.members import leave_groups, leave_steps
 from plasmatui.operations.members.membership import CHECK_LIMIT
 from plasmatui.operations.members.start_again import out_or_running
+from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.power.shutdown import off_steps, switch_off
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ports import Absence
@@ -131,7 +132,11 @@ def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
     look=look,
     absence=Absence.RETIRES,
     leaves=lambda _: Leaves.OFF,
-    varies=lambda order: {"bmc": True, "powers": True, "downloads": True, "verb": "erase"} if order.erase else {},
+    varies=lambda order: (
+        {"bmc": True, "powers": True, "downloads": True, "preflight": check_network_boot, "verb": "erase"}
+        if order.erase
+        else {}
+    ),
 )
 async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     """Remove the node."""

@@ -46,6 +46,7 @@ from plasmatui.operations.install.source import add_hardware, installed_system, 
 from plasmatui.operations.install.system import system_steps, wait_system
 from plasmatui.operations.kind import does
 from plasmatui.operations.power.netboot import leave_to_disk, without_installers
+from plasmatui.operations.power.preflight import check_running_installer
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.firewall_notes import firewall_notes
 from plasmatui.operations.runner.generating import refresh_flake
@@ -202,7 +203,7 @@ class Prepared:
     source: Source
 
 
-@does(InstallOrder, steps, bmc=False, look=look, verb="wipe", vacant=True)
+@does(InstallOrder, steps, bmc=False, look=look, preflight=check_running_installer, verb="wipe", vacant=True)
 async def install(work: NodeWork, order: InstallOrder) -> None:
     """Install the node."""
     confirmed = next((each.disks for each in order.disks if each.node == work.node), None)

@@ -30,6 +30,7 @@ from plasmatui.operations.members.start_again import out_or_running
 from plasmatui.operations.members.workloads import put_back, uncordon_steps
 from plasmatui.operations.power.boot import installer_device, power_steps, to_installer, watch_steps
 from plasmatui.operations.power.netboot import without_installers
+from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.runner.plans import is_off
 from plasmatui.operations.runner.ports import Absence
 from plasmatui.operations.runner.site import Site
@@ -164,7 +165,16 @@ def _named(node: str, site: Site) -> tuple[Disk, ...]:
     return tuple(Disk(name) for name in site.inventory().nodes[node].disks)
 
 
-@does(ProvisionOrder, provision_steps, powers=True, downloads=True, look=look, verb="wipe", vacant=True)
+@does(
+    ProvisionOrder,
+    provision_steps,
+    powers=True,
+    downloads=True,
+    preflight=check_network_boot,
+    look=look,
+    verb="wipe",
+    vacant=True,
+)
 async def provision(work: NodeWork, order: ProvisionOrder) -> None:
     """Provision the node and let it join the cluster. It is vacant, so its boot need not wait for the build."""
     nixos = work.site.inventory().installer_of(work.node) is None
@@ -198,6 +208,7 @@ async def _boot(work: NodeWork, order: ProvisionOrder) -> None:
     reprovision_steps,
     powers=True,
     downloads=True,
+    preflight=check_network_boot,
     look=look_again,
     verb="wipe",
     absence=Absence.REJOINS,

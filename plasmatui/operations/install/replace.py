@@ -24,6 +24,7 @@ from plasmatui.operations.install.joining import groups_of, left_by
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.members import leave_groups, leave_steps
 from plasmatui.operations.members.membership import CHECK_LIMIT, alive_in, groups_now, see_out
+from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.power.shutdown import off_steps, switch_off
 from plasmatui.operations.runner.endings import AGAIN, STOP, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
@@ -99,6 +100,7 @@ async def _look(order: ReplaceOrder, plan: NodePlan, site: Site) -> NodePlan:
     bmc=False,
     powers=True,
     downloads=True,
+    preflight=check_network_boot,
     look=look,
     verb="wipe",
     absence=Absence.REJOINS,

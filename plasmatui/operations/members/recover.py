@@ -26,6 +26,7 @@ from plasmatui.operations.members.accept import way_back
 from plasmatui.operations.members.condition import LOOK_LIMIT, Condition, observe, why_boot_stopped
 from plasmatui.operations.members.downgrade import RISK, confirm_downgrade, is_started_for_failed_boot
 from plasmatui.operations.members.other_voters import wait_for_voters
+from plasmatui.operations.members.rolling import TURN_LIMIT, LeftOutError, in_maintenance, out_steps, was_drained
 from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
     SILENCE,
@@ -47,7 +48,6 @@ from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError, 
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.plans import is_off
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.rolling import TURN_LIMIT, LeftOutError, in_maintenance, out_steps, was_drained
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.usage import note_host_keys

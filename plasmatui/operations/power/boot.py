@@ -29,6 +29,7 @@ from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override,
 from plasmatui.operations.power.iso_check import ready_iso
 from plasmatui.operations.power.learning import Learner
 from plasmatui.operations.power.power import restart, restart_from, wait_on, wait_on_step
+from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.power.serial_port import learn_serial_port
 from plasmatui.operations.power.standstill import DHCP_GRACE as DHCP_GRACE  # released under this module
 from plasmatui.operations.power.standstill import GRACE as GRACE  # released under this module
@@ -154,6 +155,7 @@ async def look(order: BootOrder, plans: tuple[NodePlan, ...], site: Site) -> tup
     steps,
     powers=True,
     downloads=True,
+    preflight=check_network_boot,
     look=look,
     by_hand=is_by_hand,
     varies=lambda order: {"revives": order.disk},

@@ -20,8 +20,8 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
+from plasmatui.operations.cards import Evidence, Reading
 from plasmatui.operations.power import netboot
-from plasmatui.operations.power.cards import Evidence, Reading
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections.abc import Callable, Iterable
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import NodePlan
-from plasmatui.paths import boot_states
+from plasmatui.operations.runner.boot_offers import UNIT_STATES as UNIT_STATES
+from plasmatui.operations.runner.boot_offers import state_files
+from plasmatui.operations.runner.boot_offers import withdraw as withdraw
 from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
 from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
@@ -21,9 +21,6 @@ from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
 if TYPE_CHECKING:
     from plasmatui.operations.runner.site import Site
     from plasmatui.operations.runner.work import NodeWork
-
-UNIT_STATES = Path("/var/lib/plasmatui-serve/plasmatui/serve")
-"""Where a boot service keeps its states under the unit that the manual of 0.2.0 gave."""
 
 
 def without_installers(plans: Iterable[NodePlan], site: Site, why: str) -> tuple[NodePlan, ...]:
@@ -37,29 +34,14 @@ def without_installers(plans: Iterable[NodePlan], site: Site, why: str) -> tuple
     )
 
 
-def _state_files(inventory: Inventory) -> list[Path]:
-    own = boot_states(inventory.path)
-    return [path for path in (own, UNIT_STATES / own.name) if os.access(path, os.W_OK)]
-
-
 def offers_of(inventory: Inventory) -> Offers | None:
     """Return where the boot service looks for installations with answers, or None if none has run here."""
-    return next((Offers(path) for path in _state_files(inventory)), None)
-
-
-def withdraw(inventory: Inventory, node: str, mark: str) -> str:
-    """End the offer that the operation with this mark has made for a node. Return why that failed, or ""."""
-    try:
-        for path in _state_files(inventory):
-            Offers(path).change(node, lambda offer: None if offer is None or offer.owner == mark else offer)
-    except StateFileError as error:
-        return f"the boot service could not be notified, so it offers the installer until that offer expires: {error}"
-    return ""
+    return next((Offers(path) for path in state_files(inventory)), None)
 
 
 def arrivals_of(inventory: Inventory) -> tuple[Arrival, ...]:
     """Return the machines that asked the boot service while orders waited."""
-    return tuple(each for path in _state_files(inventory) for each in Arrivals(path).all())
+    return tuple(each for path in state_files(inventory) for each in Arrivals(path).all())
 
 
 async def offer_installer(work: NodeWork, seconds: float) -> None:
@@ -80,7 +62,7 @@ async def dismiss(work: NodeWork, *macs: str) -> None:
 
 async def _change_offer(work: NodeWork, change: Callable[[Offer | None], Offer | None]) -> None:
     """Does nothing if no boot service ever served this inventory here. Never fails."""
-    for path in _state_files(work.site.inventory()):
+    for path in state_files(work.site.inventory()):
         try:
             with work.uncancelled():  # so that nothing is written after the runner has withdrawn the offer
                 await asyncio.to_thread(Offers(path).change, work.node, change)
@@ -93,7 +75,7 @@ async def leave_to_disk(work: NodeWork) -> None:
     nothing if no boot service ever served this inventory here. Never fails."""
     inventory = work.site.inventory()
     macs = inventory.nodes[work.node].macs
-    for path in _state_files(inventory):
+    for path in state_files(inventory):
         try:
             if await asyncio.to_thread(BootStates(path).set, macs, INSTALLED, f"operation {work.number}"):
                 work.log(f"the boot service was notified that {work.node} is {INSTALLED}")

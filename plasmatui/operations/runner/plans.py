@@ -85,14 +85,8 @@ async def _plan(
         plans = tuple(NodePlan(plan.node) if plan.node in rescued else plan for plan in plans)
     plans = tuple(_objected(plan, contract.objection(plan.node)) if plan.node in taking else plan for plan in plans)
     boot_notes: tuple[str, ...] = ()
-    if kind.downloads or kind.vacant:
-        from plasmatui.operations.power.boot_check import bootable
-
-        plans, boot_notes = await bootable(order, plans, site.inventory(), boots=kind.downloads, progress=site.progress)
-    if kind.downloads:
-        from plasmatui.operations.power.secure_boot import with_secure_boot
-
-        plans = await with_secure_boot(order, plans, site)
+    if kind.preflight is not None:
+        plans, boot_notes = await kind.preflight(order, plans, site)
     plans = await with_hazards(plans, kind, site)
     disturbed = _disturbed(plans)
     other = site.other_engine() if disturbed or kind.powers else ""

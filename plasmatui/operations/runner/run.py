@@ -30,11 +30,11 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.kind import Leaves
 from plasmatui.operations.kinds import kind_of, order_of, word_of
-from plasmatui.operations.power.virtual_cd import eject_at_end, has_iso
 from plasmatui.operations.runner.claims import Access, Claim, Pause, booted_until, is_touched
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.contract import WIPED, Contract, running_of
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.inserted_iso import eject_at_end, has_iso
 from plasmatui.operations.runner.locking import building_from
 from plasmatui.operations.runner.own_typing import without_own_typing
 from plasmatui.operations.runner.pacing import Budget, Starts
@@ -574,7 +574,7 @@ class Run:
         self._site.guard.leave(node.node, self.header.number)
         may_have_offer = self._kind.downloads or any(step.phase is Phase.BOOT for step in node.steps)
         if may_have_offer and node.steps:  # here, since a node may end without running again
-            from plasmatui.operations.power.netboot import withdraw
+            from plasmatui.operations.runner.boot_offers import withdraw
 
             node = _with_problem(node, withdraw(self._site.inventory(), node.node, self.header.mark))
         node = _with_problem(node, self._left_in_drive.pop(node.node, ""))

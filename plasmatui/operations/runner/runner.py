@@ -39,11 +39,11 @@ from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.kinds import kind_of, order_of, word_of
-from plasmatui.operations.power.identify import Lights
 from plasmatui.operations.runner.claims import Access, Claim
 from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.hazard_check import blockers_of
 from plasmatui.operations.runner.history import last_of_each
+from plasmatui.operations.runner.lights import Lights
 from plasmatui.operations.runner.locking import is_foreign, locked
 from plasmatui.operations.runner.own_typing import without_own_typing
 from plasmatui.operations.runner.pacing import Budget

@@ -15,7 +15,7 @@ from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, NodeServices
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin
-from plasmatui.operations.power.cards import Cards
+from plasmatui.operations.cards import Cards
 from plasmatui.operations.runner.pacing import Copies
 from plasmatui.operations.runner.ports import (
     Boots,

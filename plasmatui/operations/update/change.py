@@ -24,9 +24,9 @@ from plasmatui.nix import generations, history, trials
 from plasmatui.nix.generations import PROFILE
 from plasmatui.operations.members.gate import before_step, gate_step, remember_health, sample_of
 from plasmatui.operations.members.passphrase import DISK_LOCKED
+from plasmatui.operations.members.rolling import LeftOutError, back_step, in_maintenance, out_steps
 from plasmatui.operations.members.verdict import NodeHealth, ailments
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.rolling import LeftOutError, back_step, in_maintenance, out_steps
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork

@@ -21,6 +21,7 @@ from plasmatui.model.words import Power, PowerAction, StepResult, without_node
 from plasmatui.nix import trials
 from plasmatui.nix.generations import PROFILE, delete_argv
 from plasmatui.operations.members.gate import UnhealthyError, gate_step, run_gate_step, sample_of, soak_of, wait_healthy
+from plasmatui.operations.members.rolling import LeftOutError, was_drained
 from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
     SILENCE,
@@ -36,7 +37,6 @@ from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import TO_NETWORK, System
 from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS, wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
-from plasmatui.operations.runner.rolling import LeftOutError, was_drained
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork

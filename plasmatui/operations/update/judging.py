@@ -6,6 +6,7 @@ from functools import partial
 
 from plasmatui.model.consequences import Reboot
 from plasmatui.operations.members.gate import Judge, lost_storage, run_gate_step, sample_of, wait_healthy
+from plasmatui.operations.members.rolling import was_drained
 from plasmatui.operations.members.verdict import (
     NodeHealth,
     Problem,
@@ -16,7 +17,6 @@ from plasmatui.operations.members.verdict import (
     regressions,
 )
 from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.rolling import was_drained
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT

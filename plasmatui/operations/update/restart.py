@@ -28,13 +28,7 @@ from plasmatui.operations.members.gate import (
     soak_of,
     wait_healthy,
 )
-from plasmatui.operations.members.subject import Subject, require_subject
-from plasmatui.operations.members.verdict import NodeHealth, ailments, problems, regressions
-from plasmatui.operations.power.boot_goals import System
-from plasmatui.operations.power.boot_wait import wait_for_boot
-from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
-from plasmatui.operations.runner.facts import observe_system
-from plasmatui.operations.runner.rolling import (
+from plasmatui.operations.members.rolling import (
     LeftOutError,
     back_step,
     in_maintenance,
@@ -47,6 +41,12 @@ from plasmatui.operations.runner.rolling import (
     waves_of,
     with_turns,
 )
+from plasmatui.operations.members.subject import Subject, require_subject
+from plasmatui.operations.members.verdict import NodeHealth, ailments, problems, regressions
+from plasmatui.operations.power.boot_goals import System
+from plasmatui.operations.power.boot_wait import wait_for_boot
+from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
+from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.boot_state import read_changes

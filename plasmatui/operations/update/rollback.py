@@ -17,10 +17,10 @@ from plasmatui.nix import history
 from plasmatui.nix.history import Entry
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.gate import sample_of, soak_of
+from plasmatui.operations.members.rolling import is_canary, turn_step, wait_turn, was_drained, waves_of, with_turns
 from plasmatui.operations.members.verdict import ailments
 from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.rolling import is_canary, turn_step, wait_turn, was_drained, waves_of, with_turns
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system

@@ -15,8 +15,8 @@ from plasmatui.model.words import RebootRule
 from plasmatui.operations.install.closures import build_closure, builds_itself, closure_steps, copy_closure
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.gate import soak_of
+from plasmatui.operations.members.rolling import is_canary, turn_step, wait_turn, waves_of, with_turns
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.rolling import is_canary, turn_step, wait_turn, waves_of, with_turns
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system

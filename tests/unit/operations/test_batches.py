@@ -7,9 +7,9 @@ import pytest
 from plasmatui.model.consequences import Consequences, Reboot
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan, Pace, Plan, RebootOrder
+from plasmatui.operations.members.rolling import waves_of
 from plasmatui.operations.runner.outlook import with_larger_batch
 from plasmatui.operations.runner.ports import NoIdentities
-from plasmatui.operations.runner.rolling import waves_of
 from plasmatui.report import brief, decision
 from plasmatui.report.glyphs import PLAIN
 

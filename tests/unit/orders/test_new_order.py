@@ -55,6 +55,8 @@ def test_three_files_make_an_order(tmp_path: Path) -> None:
     if ruff := shutil.which("ruff", path=Path(sys.executable).parent):
         shutil.copy(ROOT / "pyproject.toml", tmp_path)
         subprocess.run((ruff, "check", "--no-cache", *(name for name, _ in found)), cwd=tmp_path, check=True)
+    module = tmp_path / found[1][0]
+    module.rename(module.with_name("b_link.py"))  # as free_space.py for `free-space`
     (tmp_path / "tests/unit/orders/test_seen.py").write_text(SEEN)
     tests = ("engine/test_blink.py", "unit/orders/test_declarations.py", "unit/orders/test_seen.py")
     command = (sys.executable, "-m", "pytest", "-q", "-c", str(ROOT / "pyproject.toml"), "--rootdir=.",

@@ -1,0 +1,66 @@
+"""The ISO that an operation has put into a node's virtual CD. The runner ejects it, however the operation ends."""
+
+from __future__ import annotations
+
+import contextlib
+
+import msgspec
+
+from plasmatui.bmc.controller import BmcError
+from plasmatui.model.bmc import BootDevice, Device
+from plasmatui.model.operation import OperationRecord
+from plasmatui.operations.runner.node_keys import VIRTUAL_CD
+from plasmatui.operations.runner.site import Site
+
+
+class InsertedIso(msgspec.Struct, frozen=True):
+    """An ISO that may be in a node's drive. `owner` is the mark of the operation. `stuck`: an eject has failed."""
+
+    url: str
+    owner: str
+    stuck: bool = False
+
+
+def inserted_iso(site: Site, node: str, owner: str) -> InsertedIso | None:
+    with contextlib.suppress(msgspec.DecodeError):
+        found = msgspec.json.decode(site.memory.get(VIRTUAL_CD + node) or b"null", type=InsertedIso | None)
+        if found is not None and found.owner == owner:
+            return found
+    return None
+
+
+def has_iso(site: Site, node: str, operation: OperationRecord) -> bool:
+    """Whether an operation has inserted an ISO, and has not ejected it yet."""
+    return inserted_iso(site, node, operation.mark) is not None
+
+
+async def eject_at_end(site: Site, node: str, operation: OperationRecord) -> str:
+    """Eject what an operation has left in a node's drive, however its part ended. Return why that failed, or ""."""
+    inserted = inserted_iso(site, node, operation.mark)
+    if inserted is None:
+        return ""
+    problem = ""
+    try:
+        await site.machines.controller(node, operation.by).set_boot_device(without_iso(inserted))
+    except BmcError as error:
+        problem = (
+            f"its ISO may still be in the virtual CD ({error.message}). To eject it, run `plasmatui bootdev none "
+            f"{node} --eject`"
+        )
+    if inserted_iso(site, node, operation.mark) is not None:  # or the next operation has the node already
+        site.memory.put(VIRTUAL_CD + node, b"")
+    site.ledger.audit(
+        operation.by,
+        node,
+        "eject the virtual CD",
+        f"failed: {problem}" if problem else "done",
+        origin=operation.origin,
+        operation=operation.number,
+        before=inserted.url,
+        after="" if problem else "empty",
+    )
+    return problem
+
+
+def without_iso(inserted: InsertedIso) -> BootDevice:
+    return BootDevice(Device.NONE, image=inserted.url)
