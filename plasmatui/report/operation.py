@@ -144,12 +144,8 @@ def outcome(glyph: Glyphs, node: NodeRecord) -> list[Part]:
 
 
 def reason(node: NodeRecord) -> str:
-    """Return why a node failed, without its name and without the remedy, which `remedy` returns."""
-    message = without_node(node.message, node.node)
-    for hint in (node.remedy, _usual_remedy(node.error)):
-        for text in filter(None, (hint, hint.replace("NODE", node.node))):
-            message = message.replace(text, "").strip()
-    return message or without_node(node.message, node.node)
+    """Return why a node failed, without its name. `remedy` says what to do about it."""
+    return without_node(node.message, node.node)
 
 
 def by_reason(nodes: Iterable[NodeRecord]) -> list[tuple[str, list[str]]]:
@@ -223,7 +219,7 @@ def help_lines(glyph: Glyphs, record: OperationRecord, node: NodeRecord, indent:
     """Return what to do about a failed node and the log lines that show the cause, except what its message already
     contains."""
     lines = []
-    if node.state is OperationState.FAILED and reason(node) == without_node(node.message, node.node):
+    if node.state is OperationState.FAILED:
         text = remedy(record, node)
         lines.append(_indented(indent, f"{glyph['arrow']} {text}", "role-busy"))
     shown = [line for line in node.evidence if line not in node.message]

@@ -143,7 +143,8 @@ def test_boot_that_ends_in_the_installer_ends_its_order_within_a_minute(order, f
         row = rig.run(prepared)
         wait = step_of(row, step)
         assert (row.state, row.error) == (FAILED, "rebooted-to-network"), row.message
-        assert "boot order" in row.message
+        assert "boot order" in row.remedy
+        assert row.remedy not in row.message
         assert wait.end - wait.begin < 60
 
 
@@ -274,6 +275,7 @@ def test_earlier_installation_with_the_same_name_is_known_by_its_host_key():
         row = rig.run(install(rig))
         assert_ends_as_its_timeline(rig, row, "wait-system", 60)
         assert "boot order" in row.remedy
+        assert row.remedy not in row.message
 
 
 @pytest.mark.many

@@ -12,6 +12,7 @@ from plasmatui.cli.failure import REFUSED, code_of_results
 from plasmatui.cli.output import clean, collated, coloured, json_error, note, print_json, result
 from plasmatui.cli.show.next_steps import print_next_steps, with_next_steps
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.messages import group_messages
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord
 from plasmatui.model.retries import failed_nodes
@@ -74,6 +75,7 @@ def print_outcome(
             if node.error == "unordered-reset" and node.evidence:  # only its console shows the cause
                 note("\n".join(f"{node.node}: {clean(line)}" for line in node.evidence))
         if failed:
+            _print_remedies(record)
             many = f"{_missed(records.values())}; details" if len(records) > 1 else "details"
             note(f"{many}: plasmatui ops show {record.number}")
             missed = (node.node for node in records.values() if node.state is not OperationState.DONE)
@@ -81,6 +83,12 @@ def print_outcome(
     if failed == len(records) and all(node.error in REFUSALS for node in records.values()):
         return REFUSED
     return code_of_results(failed, len(records))
+
+
+def _print_remedies(record: OperationRecord) -> None:
+    failed = (node for node in record.nodes if node.state is OperationState.FAILED and node.remedy)
+    for group in group_messages((node.node, report.remedy(record, node)) for node in failed):
+        note(f"to fix {fold(group.nodes)}: {clean(group.text)}")
 
 
 def _who(record: OperationRecord) -> str:

@@ -179,8 +179,8 @@ async def _progress(work: NodeWork, group: str) -> JoinProgress:
 
 def _refused(work: NodeWork, found: JoinProgress) -> NodeFailedError:
     work.site.boots.stage(work.node, Stage.FIRST_BOOT, "failed", found.message)
-    text = f"{work.node}: {found.group}: {found.reason}. {found.remedy}"
-    return NodeFailedError(found.finding, text.strip(), (found.message,))
+    text = f"{work.node}: {found.group}: {found.reason}"
+    return NodeFailedError(found.finding, text, (found.message,), found.remedy)
 
 
 async def _listed(work: NodeWork, groups: tuple[str, ...]) -> str:

@@ -118,9 +118,7 @@ def failure_of(node: str, finding: Finding) -> NodeFailedError:
 
 
 def _with_remedy(node: str, id_: str, cause: str, evidence: tuple[str, ...], remedy: str) -> NodeFailedError:
-    """The message has the remedy too, since a command's last lines show nothing else."""
-    remedy = remedy.replace("NODE", node)
-    return NodeFailedError(id_, f"{cause} {remedy}", evidence, remedy)
+    return NodeFailedError(id_, cause, evidence, remedy.replace("NODE", node))
 
 
 def why_stopped(work: NodeWork, boot: BootTimeline) -> NodeFailedError:

@@ -141,7 +141,7 @@ async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None]
     work.tell(BootDeviceSeen(seen, False))
     kind = FINDINGS["override-reverted"]
     work.tell(FindingRaised(Finding(kind.id, kind.severity, kind.cause, kind.remedy, time.time(), (message,))))
-    raise NodeFailedError(kind.id, f"{message}. {kind.remedy}")
+    raise NodeFailedError(kind.id, message, remedy=kind.remedy.replace("NODE", work.node))
 
 
 def _about_mode(chosen: bool | None, seen: BootDevice) -> str:

@@ -71,7 +71,7 @@ async def wait_for_trial(work: NodeWork, change: Change, old_boot: str) -> None:
     has_booted_new = await work.look("wait-system", wait_again)
     if not has_booted_new and failure.id != SHUTDOWN_HANGS:
         raise failure  # the choice for one boot was used up, so it was the new system that hung
-    note = f"{failure.message.removesuffix(failure.remedy).rstrip('. ')}. It was restarted through its BMC"
+    note = f"{failure.message.rstrip('. ')}. It was restarted through its BMC"
     work.update(message="; ".join(filter(None, (work.record.message, note))))
 
 
