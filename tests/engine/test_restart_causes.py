@@ -2,9 +2,9 @@
 
 import pytest
 
-from plasmatui.engine.health.restart_causes import decisive_lines, logged_events
+from plasmatui.engine.health.restart_causes import BootEnd, decisive_lines, final_panic, logged_events
 from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
-from plasmatui.remote.crash_traces import Dump
+from plasmatui.remote.crash_traces import Dump, Traces
 
 PANIC = "Kernel panic - not syncing: Fatal exception"
 OOPS = "BUG: kernel NULL pointer dereference, address: 0000000000000008"
@@ -36,6 +36,13 @@ def test_flood_of_long_lines_stays_short():
     lines = decisive_lines(Dump(0.0, is_panic=True, log=f"{log}<0>[900.1] {PANIC}\n"))
     assert lines[0] == PANIC
     assert len("".join(lines)) < 1000
+
+
+def test_panic_that_monitoring_has_missed_is_read_from_the_recording():
+    console = (f"[  900.100000] {PANIC}", "[  900.200000] Call Trace:", "[  900.300000] Rebooting in 10 seconds..")
+    cause, _ = BootEnd(Traces(), console=console[-1:], recorded_panic=final_panic(console)).evidence()
+    assert PANIC in cause
+    assert final_panic((*console, "[    0.000000] Linux version 6.12.41 (nixbld@localhost)", "n1 login: ")) == ""
 
 
 DATE = 1_800_000_000

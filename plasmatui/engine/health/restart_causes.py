@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -28,6 +29,14 @@ PRE_INIT: Final = 0x20000000
 _OF_KERNEL: Final = re.compile(r"^<[0-7]>(?:\[ *(\d{1,12}\.\d{1,9})\])?(?:\[ *[TC]\d+\])? ?(.*)", re.MULTILINE)
 """Level, time, caller and text of a line (print_prefix in kernel/printk/printk.c). Programs have higher levels."""
 
+_OF_A_BOOT: Final = (
+    SignalKind.FIRMWARE,
+    SignalKind.DISK_LOADER,
+    SignalKind.KERNEL,
+    SignalKind.SYSTEMD,
+    SignalKind.LOGIN,
+)
+
 _FAULTS: Final = {
     PowerEvent.MEMORY_ERROR: "an uncorrectable memory error",
     PowerEvent.PROCESSOR_ERROR: "a fatal error of a processor",
@@ -51,6 +60,7 @@ class BootEnd(msgspec.Struct, frozen=True):
 
     Attributes:
         console_panic: the cause of a panic that its console has shown. console: the last lines there.
+        recorded_panic: the line of a panic in the console's recording, which monitoring may have missed.
         logged: by its BMC, between the last login and the next boot.
     """
 
@@ -58,6 +68,7 @@ class BootEnd(msgspec.Struct, frozen=True):
     console_panic: str = ""
     console: tuple[str, ...] = ()
     logged: tuple[PowerEvent, ...] = ()
+    recorded_panic: str = ""
 
     @property
     def has_panicked(self) -> bool:
@@ -81,6 +92,8 @@ class BootEnd(msgspec.Struct, frozen=True):
         causes = [clean_line(self.console_panic, 300)] if self.console_panic else []
         if dump is not None and dump.is_panic:
             causes += of_dump
+        if self.recorded_panic and not causes:
+            causes.append(f"console: {self.recorded_panic}")
         causes += self.logged_causes
         if self.traces.was_reset_by_watchdog:
             causes.append("its watchdog reports that it has reset the machine")
@@ -102,6 +115,20 @@ def decisive_lines(dump: Dump) -> list[str]:
     # A long list of tasks may have pushed the panic's own line out of the record.
     panic = (panics[-1:] or ["the kernel has panicked"]) if dump.is_panic else []
     return list(dict.fromkeys([*panic, *troubles[:EARLIER_LINES]]))
+
+
+def final_panic(console: Sequence[str]) -> str:
+    """Return the line of the panic in which these lines of a console end, or "" if there is none, or a boot follows."""
+    from plasmatui.watch.console.reader import ConsoleReader  # an engine starts without it
+
+    reader = ConsoleReader("", "console", excerpt=True)
+    panic = ""
+    for signal in reader.feed("".join(f"{line}\r\n" for line in console).encode(), None):
+        if signal.kind is SignalKind.PANIC:
+            panic = panic or signal.evidence.text
+        elif signal.kind in _OF_A_BOOT:
+            panic = ""
+    return clean_line(panic, 300)
 
 
 def logged_events(report: PowerReport, seen_at: float, booted_at: float, now: float) -> tuple[PowerEvent, ...]:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.engine.health.expected import disrupts_machine
-from plasmatui.engine.health.restart_causes import BootEnd, logged_events
+from plasmatui.engine.health.restart_causes import BootEnd, final_panic, logged_events
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.health import KEEPS_RESTARTING, RESTARTED
@@ -46,6 +46,9 @@ REPORTED_OUTAGE: Final = 90.0
 BMC_INTERVAL: Final = 5.0
 BMC_TIMEOUT: Final = 60.0
 """Seconds for which the finding and its alert wait for the BMC's event log."""
+
+PANIC_LINES: Final = 100
+"""A panic's own line comes before its call trace."""
 
 CONSOLE_LINES: Final = 4
 
@@ -185,7 +188,8 @@ class Restarts:
             return record
         seen_at = record.seen_at or time.time() - STEADY  # version 0.10.0 has not stored it
         traces = await ask_traces(host, record.boot_id, time.time() - seen_at, record.dump_at)
-        end = BootEnd(traces, panic, await self._console_lines(node))
+        console = await self._console_lines(node)
+        end = BootEnd(traces, panic, console[-CONSOLE_LINES:], recorded_panic=final_panic(console))
         if traces.dump is not None:
             record = replace(record, dump_at=traces.dump.at)
         # Some watchdogs also carry out a clean reboot, so without the journal only a panic proves a crash.
@@ -211,7 +215,7 @@ class Restarts:
         if state is None or state.stage is None or not state.stage.begin:
             return ()
         _, output = await self.console_until(node, state.stage.begin - 0.001, CONSOLE_BYTES)
-        return last_lines(before_firmware(output).replace(b"\r", b"\n"), CONSOLE_LINES)
+        return last_lines(before_firmware(output).replace(b"\r", b"\n"), PANIC_LINES)
 
     async def _add_event_log(self, node: str, end: BootEnd, seen_at: float, *, is_counted: bool) -> None:
         """This is a task of its own, because a slow BMC must not hold up the logins to other nodes."""
