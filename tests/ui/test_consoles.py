@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from plasmatui.model import wire
 from plasmatui.model.node import ConsoleState, PenHolder
 from plasmatui.model.operation import PowerOrder
+from plasmatui.model.typist import Typist
 from plasmatui.model.words import ConsoleStatus, PowerAction
+from plasmatui.ui.nodes.facts import console_text
 from tests.ui.fake import NOW, FakeWorld
 
 
@@ -74,14 +77,26 @@ def held(world: FakeWorld, name: str) -> None:
     world.states[name] = msgspec.structs.replace(world.states[name], console=console)
 
 
+async def test_an_open_console_counts_as_typing_only_after_a_keystroke(cockpit) -> None:
+    world = FakeWorld()
+    held(world, "node01")
+    async with cockpit(world, (200, 50)) as ui:
+        await ui.press("w")
+        await ui.settle(lambda: "open: ber" in ui.text())
+        assert "typing" not in ui.text() + console_text(world.states["node01"])
+        world.change("node01", console=replace(world.states["node01"].console, typist=Typist("bert[/]", "", NOW)))
+        await ui.settle(lambda: "typing: b" in ui.text())
+        assert "is typing" in console_text(world.states["node01"])
+
+
 async def test_a_console_where_somebody_types_is_asked_for(cockpit) -> None:
     world = FakeWorld()
     held(world, "node01")
     async with cockpit(world) as ui:
         await ui.press("c")
-        assert "bert[/] (pts/4) is typing" in ui.text()
+        assert "bert[/] (pts/4) is attached" in ui.text()
         await ui.press("i")
-        await ui.settle(lambda: "bert[/] (pts/4) is typing now." in ui.text())
+        await ui.settle(lambda: "bert[/] (pts/4) has write access." in ui.text())
         assert not ui.main.view.tile.console.writing
         await ui.press("y")
         await ui.settle(lambda: ui.main.view.tile.console.writing)

@@ -127,8 +127,8 @@ async def by_a_refusal(ui: Cockpit) -> None:
 
 
 ENDS: dict[Callable[[Cockpit], Any], str] = {
-    by_somebody_else: "bert[/] (pts/4) is typing now.",
-    while_frozen: "bert[/] (pts/4) is typing now.",
+    by_somebody_else: "bert[/] (pts/4) has write access.",
+    while_frozen: "bert[/] (pts/4) has write access.",
     by_the_console: "The console of node01 closed: the BMC ended the session",
     by_the_engine: "The connection to the engine was lost.",
     by_a_short_break: "The connection to the engine was lost.",
@@ -189,7 +189,7 @@ async def test_after_somebody_took_over_esc_reads_on_and_i_takes_it_back(cockpit
         await ui.press("t")
         assert "2 tiles" in ui.text(), "keys are keys of the view again"
         await choose(ui, hands, "i")
-        assert "bert[/] (pts/4) is typing now. Esc: go on reading, i: take over" in await box(ui)
+        assert "bert[/] (pts/4) has write access. Esc: go on reading, i: take over" in await box(ui)
         await choose(ui, hands, "i")
         await ui.settle(lambda: ui.main.view.tile.console.writing)
         assert ui.world.of(wire.ConsolePen)[-1] == wire.ConsolePen("node01", take=True, steal=True)

@@ -16,7 +16,7 @@ from plasmatui.ui.commands.actions import STOP_TYPING, TYPING
 from plasmatui.ui.console.feeds import ConsoleHub
 from plasmatui.ui.console.recorded import MOST_ROWS, excerpts
 from plasmatui.ui.context import context_of
-from plasmatui.ui.nodes.facts import console_notice, console_trouble
+from plasmatui.ui.nodes.facts import console_notice, console_trouble, writer_text
 from plasmatui.ui.screens import work
 from plasmatui.ui.widgets.console import ConsoleView
 
@@ -66,10 +66,11 @@ class Tile:
     def other_typist(self) -> str:
         """Return who else types on this console, "" if nobody does."""
         store = context_of(self.console).store
-        pen = store.state(self.node or "").console.pen
+        console = store.state(self.node or "").console
+        pen = console.pen
         if pen is None or (store.welcome is not None and pen.client == store.welcome.client):
             return ""
-        return f" {pen.user} ({pen.terminal}) is typing"
+        return f" {writer_text(console)}"
 
     def search(self, pattern: str, changed: Callable[[], None] = lambda: None) -> None:
         """Search the scrollback at once, and then the recording. "" ends the search. `changed` is called as it goes."""

@@ -294,7 +294,7 @@ class Writer:
         pen = store.state(node).console.pen
         if pen is None or store.welcome is None or pen.client == store.welcome.client:
             return ""
-        return f"{pen.user} ({pen.terminal}) is typing now."
+        return f"{pen.user} ({pen.terminal}) has write access."
 
     def _stop(self, stop: Stop) -> None:
         """Ignore keys until the user says whether to continue."""

@@ -82,7 +82,8 @@ def _boot(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
 
 def _console(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     if state.console.pen is not None:
-        return cell(f"{glyph['write']} typing: {clean_line(state.console.pen.user, 20)}", "write")
+        activity = "open" if state.console.typist is None else "typing"
+        return cell(f"{glyph['write']} {activity}: {clean_line(state.console.pen.user, 20)}", "write")
     name, role = glyphs.CONSOLE[state.console.status]
     return cell(f"{glyph[name]} {state.console.status}", role)
 

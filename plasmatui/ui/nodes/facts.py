@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from plasmatui import units
 from plasmatui.model.facts import SystemKind
-from plasmatui.model.node import Node, NodeState
+from plasmatui.model.node import ConsoleState, Node, NodeState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import sign_of, style_of
@@ -32,8 +32,16 @@ def console_text(state: NodeState) -> str:
     if console.recording and console.status is ConsoleStatus.OPEN:
         words.append("recording")
     if console.pen is not None:
-        words.append(f"{console.pen.user} ({console.pen.terminal}) is typing")
+        words.append(writer_text(console))
     return ", ".join(words)
+
+
+def writer_text(console: ConsoleState) -> str:
+    """Name the user who may type on a console, and say whether they have done so recently."""
+    if console.pen is None:
+        return ""
+    activity = "is attached" if console.typist is None else "is typing"
+    return f"{console.pen.user} ({console.pen.terminal}) {activity}"
 
 
 def console_trouble(state: NodeState) -> str:
