@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
@@ -13,6 +14,8 @@ _OWN_NAME: Final = "\0"
 _ADDRESS: Final = re.compile(r"\b\d{1,3}(?:\.\d{1,3}){3}\b")
 _LITERAL: Final = re.compile(r"`[^`]*`|\b(?:plasmatui|ssh(?! to\b))(?: [^\s,;:]+)*|[/@=_-]\0|\0(?:[/_-]|\.\w)")
 """Commands, paths and host names. In them a name becomes NODE, and everywhere else "the node"."""
+
+_STARTS_SENTENCE: Final = re.compile(r"(?:^|(?<=\. ))\0")
 
 
 @dataclass(frozen=True)
@@ -49,7 +52,7 @@ def group_messages(messages: Iterable[tuple[str, str]], *, addresses: bool = Fal
         addresses: messages may also differ in IPv4 addresses, which then become ADDRESS.
     """
     groups = _merge([Group([each], each[1]) for each in messages], lambda node, pattern: pattern)
-    groups = _merge(groups, _without_name)
+    groups = _merge(groups, without_name)
     return _merge(groups, lambda node, pattern: _ADDRESS.sub("ADDRESS", pattern)) if addresses else groups
 
 
@@ -63,10 +66,18 @@ def _merge(groups: list[Group], generalise: Callable[[str, str], str]) -> list[G
     return [Group(messages, pattern) for pattern, messages in merged.items()]
 
 
-def _without_name(node: str, text: str) -> str:
+def without_name(node: str, text: str) -> str:
     """Replace whole words only: n1 is not a part of n10. A regular expression for each node would cost far more."""
     pattern, *parts = text.split(node)
     for part in parts:
         is_word = not pattern[-1:].isalnum() and not part[:1].isalnum()
         pattern += (_OWN_NAME if is_word else node) + part
     return pattern
+
+
+def for_each(pattern: str, node_set: str) -> str:
+    """Fill a pattern of `without_name` with several nodes. "Each of" agrees with its singular verbs."""
+    text = _LITERAL.sub(lambda found: found[0].replace(_OWN_NAME, shlex.quote(node_set)), pattern)
+    text = text.replace(f"{_OWN_NAME}:", f"{node_set}:")
+    text = _STARTS_SENTENCE.sub(lambda _: f"Each of {node_set}", text)
+    return text.replace(_OWN_NAME, f"each of {node_set}")

@@ -14,12 +14,14 @@ class Basis(msgspec.Struct, frozen=True):
     Attributes:
         evidence: its evidence.
         is_same_fact: the step's fact says no more than its headline.
+        has_own_fix: it has a remedy that says more than the step's `what`.
     """
 
     evidence: tuple[str, ...] = ()
     finding: str = ""
     operation: int = 0
     is_same_fact: bool = True
+    has_own_fix: bool = False
 
 
 class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
@@ -73,7 +75,7 @@ class ByHand(msgspec.Struct, frozen=True, tag="by-hand", tag_field="kind"):
     """A person must look or act.
 
     Attributes:
-        what: what to do, if there is more to say than the recipe. parts: the names of the parts to repair or replace.
+        what: what to do, in one or two sentences. parts: the names of the parts to repair or replace.
         then: the command to run afterwards, if the node does not come back by itself.
         fact: what is wrong, in whole sentences.
         notes: further observations that a person needs in order to decide.

@@ -51,6 +51,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
         since, read: Unix seconds of the first and the last reading that showed its fault.
         only_restarts: it is a unit that restarts often, and is not known to have failed.
         ending: how the last run of a failed unit ended, such as "exit status 1".
+        is_check: it is one of our own periodic checks, which fails by crashing.
     """
 
     name: str
@@ -65,6 +66,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
     read: float = 0.0
     only_restarts: bool = False
     ending: str = ""
+    is_check: bool = False
 
     @property
     def short_name(self) -> str:
@@ -87,6 +89,7 @@ class Reading(msgspec.Struct, frozen=True):
         well, unknown: names of the parts that are well, and of those that it says nothing certain about.
         only_faults: it does not name the parts that are well.
         problem: why some or all of it is unreadable. Parts that it does not name are then unknown.
+        is_check: the source is one of our own periodic checks.
     """
 
     source: str
@@ -95,3 +98,4 @@ class Reading(msgspec.Struct, frozen=True):
     unknown: frozenset[str] = frozenset()
     only_faults: bool = False
     problem: str = ""
+    is_check: bool = False

@@ -113,6 +113,7 @@ _ON_PURPOSE: Final = "Before you power it on, rule out a UPS shutdown, fencing, 
 _FIX_UNIT: Final = "Fix the cause before you start the unit again."
 _FOR_SERVICES: Final = (Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK)
 _LOCKED: Final = "NODE is waiting for its disk passphrase."
+_CHECK_SHARED: Final = "Check the switch and the power feed."
 _IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows that it has hung."
 
 TREATMENTS: Final = {
@@ -150,7 +151,7 @@ TREATMENTS: Final = {
     ),
     Cause.SHARED_OUTAGE: Treatment(
         "NODE became unreachable at the same time as other nodes.",
-        f"Check the switch and the power feed. {_IF_DEAD}",
+        f"{_CHECK_SHARED} {_IF_DEAD}",
         TOGETHER,
     ),
     Cause.DOWN_AT_HOSTER: Treatment(
@@ -163,7 +164,7 @@ TREATMENTS: Final = {
         "NODE does not boot, and no BMC can restart it.", "Restart it by hand.", OLDER_GENERATION
     ),
     Cause.OUT_OF_REACH: Treatment(
-        "Neither NODE nor a BMC responds.",
+        "NODE is not responding, and has no reachable BMC.",
         "Check its power cords and its switch port.",
         DOWN,
         same_fact_as=(NODE_DOWN,),
@@ -318,6 +319,11 @@ PROVEN_SYSTEM_FAILS: Final = replace(
     is_clear=False,
 )
 """The treatment of `Cause.BOOT` if the generation that fails to boot has worked before."""
+
+FOR_WHOLE_OUTAGE: Final = f"{_CHECK_SHARED} Power-cycle a node only if its own console shows that it has hung."
+"""What to do about several nodes of `Cause.SHARED_OUTAGE`. It has no command, which would restart them all."""
+
+FOR_CRASHED_CHECK: Final = "Report the bug, and attach the directory that `plasmatui bundle NODE` writes."
 
 BEFORE_POWER_ON: Final = {
     OffReason.HEAT: "Check its fans and airflow before you power it on.",

@@ -57,16 +57,26 @@ class FaultText:
 def fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> FaultText:
     """`faults`: those of one finding. With `now`, an old reading begins with its age."""
     finding = faults[0].finding
-    fact = f"{fault_words(state, faults)} {serials_of(faults)}".rstrip()
+    fact = fault_words(state, faults)
+    if serials := serials_of(faults):
+        fact += f", serial number {serials}"
     fix = fix_of(finding)
     is_of_bmc = finding.id in (state.bmc.finding, state.console.finding)
     if not (finding.id in ACTIONS or finding.subjects or machine_word(finding.id) or is_of_bmc):
         log_lines = (": ".join(filter(None, gist(line))) for line in finding.evidence[:SHOWN])
         return FaultText(fact, finding.cause, tuple(dict.fromkeys(log_lines)), fix)
     lines = [line for fault in faults for line in _evidence(state, fault, now, is_alone=len(faults) == 1)]
+    if serials and any(fault.part is not None and fault.part.serial == serials for fault in faults):
+        lines = [_without_serial(line, serials) for line in lines]  # with several, the lines say whose each is
     if finding.id in OF_SERVICES:
         lines[:0] = (f"{unit}: {ending}" for unit, ending in state.units_down.endings)
     return FaultText(fact, "", tuple(dict.fromkeys(lines)), fix)
+
+
+def _without_serial(line: str, serial: str) -> str:
+    """Drop the item in parentheses that has a serial number, such as a disk's link. Its model stays."""
+    item = rf"[^(),]*{re.escape(serial)}[^(),]*"
+    return re.sub(rf" \({item}\)|,{item}(?=\))", "", line)
 
 
 def fix_of(finding: Finding) -> str:
@@ -97,7 +107,7 @@ def short_detail(state: NodeState, faults: Sequence[Fault]) -> str:
     if part is None:
         return detail
     if part.serial:
-        detail = re.sub(rf" \([^()]*{re.escape(part.serial)}[^()]*\)", "", detail)
+        detail = re.sub(rf" \([^()]*{re.escape(part.serial)}[^()]*\)", "", faults[0].describe(0.0))
     return detail.removeprefix(f"{part.name}: ").removeprefix(f"{part.short_name}: ")
 
 
@@ -133,7 +143,7 @@ def below_fault(step: NextStep, findings: Collection[str] = (), operations: Coll
         return replace(step, basis=Basis())
     if isinstance(step, Run):
         return replace(step, why="", basis=Basis())
-    return replace(step, fact="", basis=Basis())
+    return replace(step, fact="", what="" if basis.has_own_fix else step.what, basis=Basis())
 
 
 def first_lines(evidence: Sequence[str]) -> tuple[str, ...]:

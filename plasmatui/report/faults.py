@@ -127,6 +127,11 @@ def serials_of(faults: Sequence[Fault]) -> str:
     return ", ".join(part.serial for part in _parts_of(faults) if part.serial)
 
 
+def are_crashed_checks(faults: Sequence[Fault]) -> bool:
+    """Whether these faults are bugs in our monitoring, and say nothing about the machine."""
+    return all(each.part is not None and each.part.is_check for each in faults)
+
+
 def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
     """Name the first of these faults in a few words, and count further parts: `down`, `PSU2 fault +1`."""
     finding = faults[0].finding
@@ -135,6 +140,8 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
     if finding.id == POWER_LOST:
         reasons = state.why_off.reasons if state.why_off is not None else ()
         return next((words for reason, words in _WHY_OFF.items() if reason in reasons), "powered off")
+    if are_crashed_checks(faults[:1]):
+        return "monitoring failed"
     if _named_part(faults[0]) is not None:
         part, *others = _parts_of(faults)
         name = part.short_name if len(part.short_name) <= _LONGEST_NAME else words_of(part.kind)

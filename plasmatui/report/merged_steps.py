@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from msgspec.structs import replace
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.messages import group_messages
+from plasmatui.model.messages import for_each, group_messages, without_name
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 
 
@@ -27,7 +27,8 @@ def without_nodes(step: NextStep) -> NextStep:
     if isinstance(step, Wait) or len(step.nodes) != 1:
         return step
     then = None if step.then is None else Run(step.then.name, options=step.then.options)
-    return replace(_renamed(step, "NODE"), nodes=(), then=then, basis=replace(step.basis, evidence=()))
+    pattern = _reworded(step, lambda text: without_name(step.nodes[0], text))
+    return replace(pattern, nodes=(), then=then, basis=replace(step.basis, evidence=()))
 
 
 def _for_all(same: Sequence[NextStep]) -> NextStep:
@@ -39,15 +40,14 @@ def _for_all(same: Sequence[NextStep]) -> NextStep:
         return _on_all(first, nodes)
     then = None if first.then is None else _on_all(first.then, nodes)
     basis = replace(first.basis, evidence=_evidence_of_all([step for step in same if isinstance(step, ByHand)]))
-    return replace(_renamed(first, fold(nodes)), nodes=nodes, then=then, basis=basis)
+    name, node_set = first.nodes[0], fold(nodes)
+    shared = _reworded(first, lambda text: for_each(without_name(name, text), node_set))
+    return replace(shared, nodes=nodes, then=then, basis=basis)
 
 
-def _renamed(step: ByHand, name: str) -> ByHand:
-    def rename(text: str) -> str:
-        return text.replace(step.nodes[0], name)
-
-    notes, hazards = tuple(map(rename, step.notes)), tuple(map(rename, step.hazards))
-    return replace(step, fact=rename(step.fact), what=rename(step.what), notes=notes, hazards=hazards)
+def _reworded(step: ByHand, reword: Callable[[str], str]) -> ByHand:
+    notes, hazards = tuple(map(reword, step.notes)), tuple(map(reword, step.hazards))
+    return replace(step, fact=reword(step.fact), what=reword(step.what), notes=notes, hazards=hazards)
 
 
 def _evidence_of_all(steps: Sequence[ByHand]) -> tuple[str, ...]:

@@ -41,6 +41,7 @@ from plasmatui.model.repairs import (
     AFTER_COMMAND,
     DOWN,
     FAILED_OPERATION,
+    FOR_WHOLE_OUTAGE,
     OTHER_WORK,
     POWER_ON,
     TREATMENTS,
@@ -72,6 +73,7 @@ NEXT_READING: Final = 45.0
 PLANNING: Final = 30.0
 """Seconds within which the guards have answered, also if they must wait for a silent cluster."""
 
+_CHECK_FIRST: Final = "Check that it is safe to continue."
 _VERDICTS: Final = tuple(Verdict)
 _REPAIRS: Final = frozenset(each.command for each in TREATMENTS.values() if each.command is not None)
 
@@ -243,13 +245,13 @@ class Situation:
         treatment, steps = TREATMENTS[Cause.SHARED_OUTAGE], {}
         for outage, states in silent.items():
             nodes = tuple(sorted(state.name for state in states))
-            what = treatment.by_hand
             if len(nodes) > 1:
                 fact = f"{fold(nodes)} became unreachable at the same time."
+                what = FOR_WHOLE_OUTAGE
                 note = what_they_share(states, self.states, self.nodes)
             else:
                 fact = treatment.fact.replace("NODE", nodes[0])
-                what = what.replace("NODE", nodes[0])
+                what = treatment.by_hand.replace("NODE", nodes[0])
                 note = last_known_ports(states[0])
             notes = (note,) if note else ()
             steps[outage] = ByHand(what, treatment.recipe or DOWN, nodes, fact=fact, notes=notes)
@@ -308,14 +310,14 @@ class Situation:
             if check.protects_quorum and (voters := self._for_other_voters(node)) is not None:
                 return voters  # with the majority back, no override is needed
             if check.refusal:
-                refused = _doubted(step, "", FAILED_OPERATION, nodes)
+                refused = _doubted(step, _CHECK_FIRST, FAILED_OPERATION, nodes)
                 return _with_refusal(self._with_hazards(refused, step), step, check)
         return self._unless_hazardous(step) or step
 
     def _unless_hazardous(self, step: NextStep | None) -> NextStep | None:
         if not isinstance(step, Run) or not (hazards := self._hazards(step)):
             return step
-        return _warning_of(_doubted(step, "", hazards[0].recipe, self._known(step)), hazards)
+        return _warning_of(_doubted(step, _CHECK_FIRST, hazards[0].recipe, self._known(step)), hazards)
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
         """The step of a failed `--run` command says already that it has failed, and that of a node that is off why."""

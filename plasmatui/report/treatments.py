@@ -23,6 +23,7 @@ from plasmatui.model.repairs import (
     BEFORE_POWER_ON,
     DOWN,
     FAILED_OPERATION,
+    FOR_CRASHED_CHECK,
     MISSING_STORAGE,
     POWER_CYCLE,
     PROVEN_SYSTEM_FAILS,
@@ -33,6 +34,7 @@ from plasmatui.model.repairs import (
 from plasmatui.model.retry_evidence import allows_undrain
 from plasmatui.model.words import BmcStatus
 from plasmatui.report.fault_text import bmc_lines, fault_text
+from plasmatui.report.faults import are_crashed_checks
 from plasmatui.report.operation_steps import basis_of, error_on, failure_fact, recipe_after, retry_of, run
 from plasmatui.report.switch_ports import last_known_ports
 from plasmatui.units import first_few
@@ -40,6 +42,7 @@ from plasmatui.units import first_few
 MOST_RETURNS: Final = 3
 """A fault that was repaired so often within a day goes to a person when it returns."""
 
+_FIX: Final = "Fix the cause."
 _MAY_BE_CABLE: Final = (Cause.BUSY, Cause.SILENT, Cause.OUT_OF_REACH, Cause.DOWN_AT_HOSTER, Cause.LOGIN)
 
 
@@ -52,7 +55,7 @@ def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None
     if treatment.findings:
         of_parts = by_finding(state, [each for each in judge(state).faults if each.finding.id in treatment.findings])
         if cause is Cause.UNIT and _has_no_unit_to_start(state):
-            return replace(of_parts, what="Fix the cause.")
+            return replace(of_parts, what=_FIX)
         return replace(of_parts, then=by_hand.then)
     explained = _explained_by_finding(state, cause, by_hand)
     if explained is None and failure is not None:
@@ -116,7 +119,7 @@ def _explained_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> By
     kind = kind_of(stopped.finding.id)
     if kind is None or kind.recipe is None:  # another generation may help
         return None
-    return replace(by_hand, what="", recipe=kind.recipe)
+    return replace(by_hand, what=_FIX, recipe=kind.recipe, basis=replace(by_hand.basis, has_own_fix=True))
 
 
 def _explained_by_failure(cause: Cause, failure: FailedOperation, by_hand: ByHand, *, is_rented: bool) -> ByHand | None:
@@ -128,7 +131,7 @@ def _explained_by_failure(cause: Cause, failure: FailedOperation, by_hand: ByHan
             fact=failure_fact(failure),
             basis=basis_of(node, failure),
             notes=(f"{node} is in the installer, and still holds its system.",),
-            what="Fix the cause.",
+            what=_FIX,
             recipe=recipe_after(failure),
         )
         if is_rented:  # `recover` leaves an installer through the BMC
@@ -215,13 +218,16 @@ def by_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand:
     id_ = faults[0].finding.id
     alike = [each for each in faults if each.finding.id == id_]
     text = fault_text(state, alike)
+    what = ACTIONS.get(id_, _FIX)
+    if are_crashed_checks(alike):
+        what = FOR_CRASHED_CHECK.replace("NODE", state.name)
     return ByHand(
-        ACTIONS.get(id_, ""),
+        what,
         _recipe_of(id_, alike[0].part),
         (state.name,),
         tuple(each.part.name for each in alike if each.part and each.part.name),
         fact=f"{state.name}: {text.fact}.",
-        basis=Basis(text.details, id_),
+        basis=Basis(text.details, id_, has_own_fix=id_ not in ACTIONS),
     )
 
 

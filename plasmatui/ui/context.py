@@ -53,6 +53,8 @@ class Context(Struct, eq=False):
     """The selection for which the key of the next step has opened a dialog. The step may take other nodes."""
     fault: tuple[TextLine, ...] = ()
     """The fault that has led to that dialog, and what to check before confirming its command."""
+    shown_hazards: frozenset[str] = frozenset()
+    """The hazards that are this very fault, so that the plan's summary need not repeat them."""
     open_recipe: Callable[[], None] | None = None
     """Shows how to check it."""
     last_command: str = ""
@@ -132,6 +134,7 @@ class Context(Struct, eq=False):
     def forget_next_step(self) -> None:
         """Keep the warnings of a next step out of later dialogs."""
         self.meant, self.fault, self.open_recipe = frozenset(), (), None
+        self.shown_hazards = frozenset()
 
     def disabled(self, action: Action) -> str:
         """Return why an action is unavailable now, "" if it is available."""

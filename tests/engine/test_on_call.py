@@ -311,6 +311,8 @@ async def test_check_that_keeps_crashing_alerts_once_until_it_works_again(site, 
         assert judge(site.store.states["n001"]).verdict == "unwatched"
         assert f"{check}: it crashes with KeyError" in site.messages[0]
         assert "hunter2" not in site.messages[0]
+        assert "Report the bug" in site.messages[0]
+        assert "disk" not in site.messages[0]
         await site.restart()
         assert await site.told(ROUND) == []
     assert await site.told(ROUND) == [[f"RESOLVED n[001-002]: source-unreadable {check}"]]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
 import pytest
 from msgspec.structs import replace
 
@@ -10,15 +12,17 @@ from plasmatui.client.orders import parse
 from plasmatui.model import wire
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findings import FINDINGS
+from plasmatui.model.hazards import hazards_of
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.next_step import ByHand
 from plasmatui.model.node import BmcState, Finding, PowerState, StageState
-from plasmatui.model.operation import NodeRecord, PowerOrder, RecoverOrder
+from plasmatui.model.operation import NodePlan, NodeRecord, Pace, Plan, PowerOrder, RecoverOrder
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.repairs import TREATMENTS
-from plasmatui.model.why_off import WhyOff
+from plasmatui.model.step import Effect
+from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
 from plasmatui.report.operation_steps import run
 from plasmatui.ui.nodes.remedies import RESCUE, label_of, offered, step_for
@@ -81,6 +85,23 @@ async def test_step_by_hand_shows_its_doubt_and_offers_its_command_for_all_nodes
         await ui.settle(lambda: isinstance(ui.app.screen, DocsScreen))
         await ui.press("escape")
         await ui.settle(lambda: ui.act == "power")
+
+
+@pytest.mark.parametrize("is_lid_opened", [False, True])
+async def test_dialog_names_the_heat_once_and_still_warns_of_a_new_reason(cockpit, is_lid_opened) -> None:
+    world = calm()
+    off = {"power": PowerState(Power.OFF), "why_off": WhyOff((OffReason.HEAT,)), "bmc": BmcState(BmcStatus.UP)}
+    state = world.states["node01"] = replace(world.states["node01"], findings=(found("power-lost"),), **off)
+    if is_lid_opened:
+        state = replace(state, why_off=WhyOff((OffReason.OPEN_LID,)))
+    (note,) = (each.text for each in hazards_of((Effect.POWERS_ON,), state, ()))
+    plan = Plan(PowerOrder(PowerAction.ON), (NodePlan("node01", notes=(note,), hazards=(note,)),), Pace(), "", 1)
+    world.planner = AsyncMock(**{"plan.return_value": plan})
+    async with cockpit(world, (160, 40), grid=True) as ui:
+        await ui.press("F")
+        await ui.settle(lambda: ui.act and "Power on node01" in ui.dialog.body.text)
+        assert ui.dialog.body.text.count("overheated") == 1
+        assert ("lid is open" in ui.dialog.body.text) is is_lid_opened
 
 
 def test_offered_command_has_no_override_that_one_key_would_confirm() -> None:

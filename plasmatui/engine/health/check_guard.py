@@ -32,7 +32,7 @@ class CheckGuard:
         problem = (
             f"it crashes with {type(error).__name__}. This is a bug in plasmatui; the engine's log has the details"
         )
-        self._report(nodes, Reading(self._name, problem=problem))
+        self._report(nodes, Reading(self._name, problem=problem, is_check=True))
 
     def passed(self, nodes: Iterable[str]) -> None:
         self._report(nodes, Reading(self._name))

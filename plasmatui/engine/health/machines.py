@@ -171,7 +171,7 @@ class Machines:
         if failures.count < FAILED_READINGS or time.monotonic() - failures.since < patience:
             return reading
         text = clean_line(f"{reading.source}: {reading.problem}", 400)
-        fault = PartFault(SOURCE_UNREADABLE, Part(reading.source, PartKind.SOURCE), text)
+        fault = PartFault(SOURCE_UNREADABLE, Part(reading.source, PartKind.SOURCE, is_check=reading.is_check), text)
         return replace(reading, faults=(*reading.faults, fault))
 
     def _findings_of_parts(self, node: str) -> dict[str, Finding]:

@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.hazards import HazardKind, hazards_of
+from plasmatui.model.health import POWER_LOST
 from plasmatui.model.judgement import Fault, judge
 from plasmatui.model.next_step import ByHand, NextStep, Run
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import PartKind, Verdict
+from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Power
 from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.faults import by_finding, explained, explanation, faults_to_show, headlines, remarks_of
@@ -148,6 +151,14 @@ def dialog_lines(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
     if isinstance(step, ByHand) and (advice := " ".join((*step.notes, step.what)).strip()):
         lines.append(text_line((advice, "bold role-warning"), hang=2))
     return tuple(lines)
+
+
+def hazards_shown_by(context: Context, step: ByHand) -> frozenset[str]:
+    """Return the hazards that `dialog_lines` has as its fault. Any new reason that the plan finds differs."""
+    if step.basis.finding != POWER_LOST or not step.basis.is_same_fact:
+        return frozenset()
+    hazards = (each for node in step.nodes for each in hazards_of((Effect.POWERS_ON,), context.store.state(node), ()))
+    return frozenset(each.text for each in hazards if each.kind is HazardKind.UNSAFE_TO_START)
 
 
 def shows_step(context: Context, name: str, without: Collection[str]) -> bool:

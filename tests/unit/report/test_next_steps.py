@@ -95,7 +95,7 @@ def test_nodes_that_need_the_same_share_one_step():
     dead = [node(name, "node-down", bmc=BmcState(finding="bmc-unreachable")) for name in ("n4", "n5")]
     power_on, by_hand = site(*off, *dead).steps()
     assert step_json(power_on)["command"] == "plasmatui power on 'n[1-3]'"
-    assert step_text(by_hand).startswith("Neither n[4-5] nor a BMC")
+    assert step_text(by_hand).startswith("Each of n[4-5] is not responding")
 
 
 def test_repair_that_has_not_helped_is_followed_by_a_person_and_never_by_a_power_cycle():
@@ -136,6 +136,8 @@ def test_nodes_that_fell_silent_together_have_one_step_that_names_what_they_shar
     (step,) = Situation(states, (), {}, (), NOW, entries).steps()
     assert (step.nodes, step.recipe, step.then) == (("n1", "n2"), repairs.TOGETHER, None)
     assert "They share the rack r1 and the address range 10.0.1.0/24. Their BMCs answer. Check" in step_text(step)
+    assert "NODE" not in step_text(step)
+    assert "power cycle" not in step_text(step)
     del states["n3"]
     assert "this host's own link" in step_text(Situation(states, (), {}, (), NOW, entries).steps()[0])
 
