@@ -80,6 +80,7 @@ pxe:
 virtual-media:
   what-an-order-does: virtual-media#how-the-node-boots
 extending:
+  add-a-cause-or-a-reason-against-an-act: extending#add-a-cause-or-a-hazard
   add-an-action-of-the-screen: extending#add-an-action-of-the-tui
 testing:
   the-generated-system-booted-from-its-disks: testing#what-it-was-tested-on
