@@ -147,7 +147,7 @@ _STAGE_WORDS = {
     Stage.BOOTLOADER: "writing loader",
     Stage.REBOOT: "rebooting",
     Stage.DISK_BOOT: "booting from disk",
-    Stage.FIRST_BOOT: "first boot",
+    Stage.FIRST_BOOT: "starting system",
     Stage.SERVICES_UP: "starting services",
     Stage.VOTER: "becoming a voter",
     Stage.HEALTHY: "checking health",

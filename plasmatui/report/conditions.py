@@ -62,24 +62,24 @@ class _Look(msgspec.Struct, frozen=True):
 
 
 _LOOKS: Final = {
-    Condition.DOWN: _Look("⊘", "#", "bold role-error", "it should run, but is off or gives no sign of life"),
+    Condition.DOWN: _Look("⊘", "#", "bold role-error", "it should be up, but is off or not responding"),
     Condition.FAILED: _Look("✗", "X", "bold role-error", "a boot, a service or an operation has failed"),
-    Condition.HELD: _Look("▲", "!", "bold role-warning", "an operation waits for your answer"),
+    Condition.HELD: _Look("▲", "!", "bold role-warning", "an operation is waiting for your answer"),
     Condition.NEEDS_PART: _Look("◪", "P", "bold role-warning", "a disk, PSU, fan or file system needs repair"),
     Condition.UNWATCHED: _Look("▽", "u", "bold role-unknown", "its BMC, console, login or sensors cannot be used"),
-    Condition.WARNING: _Look("△", "w", "role-warning", "it works, but something is unusual"),
+    Condition.WARNING: _Look("△", "w", "role-warning", "it is working, but something is unusual"),
     Condition.INSTALLING: _Look("▼", "v", "role-busy", "a system is being installed"),
-    Condition.BOOTING: _Look("◐", "b", "role-busy", "it boots, from the network or its disk"),
-    Condition.WORKING: _Look("~", "~", "bold role-busy", "an operation works on it"),
-    Condition.QUEUED: _Look("·", ".", "role-busy", "it waits for its turn in an operation"),
-    Condition.RESCUE: _Look("◈", "R", "role-mark", "the installer runs, and its disks hold a system"),
-    Condition.DRAINED: _Look("◌", "d", "role-mark", "out of service, also by another tool"),
-    Condition.LOCKED: _Look("■", "L", "role-mark", "a user keeps others from changing it"),
-    Condition.READY: _Look("◇", "r", "role-ok", "the installer runs, and it holds no system"),
-    Condition.HEALTHY: _Look("●", "*", "role-ok", "its services are well"),
-    Condition.ON: _Look("◉", "+", "", "it has power, and its health is not known"),
-    Condition.OFF: _Look("○", "o", "role-down", "it is switched off"),
-    Condition.UNKNOWN: _Look("?", "?", "role-unknown", "its power is not known"),
+    Condition.BOOTING: _Look("◐", "b", "role-busy", "it is booting from the network or its disk"),
+    Condition.WORKING: _Look("~", "~", "bold role-busy", "an operation is running on it"),
+    Condition.QUEUED: _Look("·", ".", "role-busy", "it is waiting for its turn in an operation"),
+    Condition.RESCUE: _Look("◈", "R", "role-mark", "in the installer, with a system on its disks"),
+    Condition.DRAINED: _Look("◌", "d", "role-mark", "taken out of service, here or by another tool"),
+    Condition.LOCKED: _Look("■", "L", "role-mark", "a user has locked it against changes by others"),
+    Condition.READY: _Look("◇", "r", "role-ok", "in the installer, with no system installed"),
+    Condition.HEALTHY: _Look("●", "*", "role-ok", "its services are healthy"),
+    Condition.ON: _Look("◉", "+", "", "it is powered on, but its health is unknown"),
+    Condition.OFF: _Look("○", "o", "role-down", "it is powered off"),
+    Condition.UNKNOWN: _Look("?", "?", "role-unknown", "its power state is unknown"),
 }
 """No two signs are equal, so that the grid can be read without colours."""
 BROKEN: Final = frozenset((Condition.DOWN, Condition.FAILED))
@@ -115,8 +115,8 @@ def colour_of(condition: Condition) -> str:
 def legend(glyph: glyphs.Glyphs) -> list[TextLine]:
     """Return a line for each sign that a node can have, with its name and meaning, the most urgent first."""
     rows = [(sign_of(each, glyph), style_of(each), each.words(), _LOOKS[each].meaning) for each in Condition]
-    rows.append((glyph["none"], "role-muted", "silenced", "before a part: its fault is known, and does not count"))
-    rows.append((glyph["mark"], "role-mark", "marked", "behind a name: the next command is for this node"))
+    rows.append((glyph["none"], "role-muted", "silenced", "before a part: its fault is known and ignored"))
+    rows.append((glyph["mark"], "role-mark", "marked", "after a name: the next command applies to this node"))
     return [
         text_line((f" {sign} ", style), (f"{name:<13} ", ""), (meaning, "role-muted"), hang=17)
         for sign, style, name, meaning in rows

@@ -31,7 +31,7 @@ from plasmatui.report.glyphs import SEVERITY, Glyphs
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.text import clean_line
 
-_OF_SERVICES: Final = {"service-unhealthy": "unhealthy", "service-silent": "silent"}
+_OF_SERVICES: Final = {"service-unhealthy": "unhealthy", "service-silent": "not responding"}
 """Findings whose subjects are services."""
 _OF_PARTS: Final = {DISK_FULL: "full", DISK_FAILING: "failing", STORAGE_MISSING: "missing", PART_SILENCED: "silenced"}
 _WHY_OFF: Final = {

@@ -53,4 +53,4 @@ def answer_lines(glyph: Glyphs, answer: wire.NodeAnswer) -> list[TextLine]:
             area = field.area
             lines.append(text_line((f" {area}", "bold")))
         lines.append(text_line((f"   {field.name:<24} ", "role-muted"), (field.value, "")))
-    return lines or [text_line(("The BMC reports nothing here", "role-muted"))]
+    return lines or [text_line(("The BMC returned no entries", "role-muted"))]

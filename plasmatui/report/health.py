@@ -51,6 +51,11 @@ def short_word(finding: str) -> str:
     return _OTHER_WORDS.get(finding) or machine_word(finding)
 
 
+def service_label(word: str) -> str:
+    """Return a value of `service_word` as the TUI shows it."""
+    return "no reply" if word == "silent" else word
+
+
 def look(health: Health, word: str) -> tuple[str, str]:
     """Return glyph and colour of a word."""
     if word in ("off", "drained", "stopped"):
@@ -146,7 +151,7 @@ def group_lines(
             f"{each.node or each.id} {each.condition}" for each in group.members if each.voter and not each.healthy
         ]
         if missing and not members:
-            lines.append(text_line((f"   does not count: {', '.join(missing)}", "role-warning")))
+            lines.append(text_line((f"   not counted: {', '.join(missing)}", "role-warning")))
         if group.fault:
             lines.append(text_line((f"   {group.fault}", "role-error")))
         if facts := group_facts(group):
@@ -181,7 +186,7 @@ def _group_line(glyph: Glyphs, group: GroupState, name: int, members: bool) -> T
         *head,
         (leader, "" if group.leader else "role-warning"),
         (f" {counts}", "role-warning" if group.margin <= 0 and group.voters > 1 else ""),
-        (f", no member: {', '.join(group.missing)}" if group.missing else "", "role-warning"),
+        (f", not a member: {', '.join(group.missing)}" if group.missing else "", "role-warning"),
         (since, "role-muted"),
         *(_members(glyph, group) if members else []),
     )
@@ -242,7 +247,7 @@ def system_parts(glyph: Glyphs, seen: NodeSystem) -> list[Part]:
     if seen.unexcused:
         parts.append((f" {glyph['error']} failed: {', '.join(seen.unexcused)} ", "role-error"))
     if seen.excused:
-        parts.append((f" failed, and excused: {', '.join(seen.excused)} ", "role-muted"))
+        parts.append((f" failed, but ignored: {', '.join(seen.excused)} ", "role-muted"))
     parts += [(f" {glyph['unknown']} {glyph.text(line)} ", "role-unknown") for line in seen.unreadable]
     if seen.usage is not None:
         parts.append((f" {glyph.text(str(seen.usage))} ", "role-muted"))

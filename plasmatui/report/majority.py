@@ -90,5 +90,5 @@ def _voter_words(state: NodeState) -> tuple[str, str]:
     if state.stage is not None and state.stage.outcome == "running":
         return "booting", "role-busy"
     if not is_up(state):
-        return "does not answer", "role-error"
-    return "runs; leave it on", ""
+        return "is not responding", "role-error"
+    return "is up; leave it on", ""

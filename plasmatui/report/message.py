@@ -43,10 +43,10 @@ class Ending(Enum):
     """Why a fault is no longer reported: the first word of its paragraph, and an explanation."""
 
     RESOLVED = ("RESOLVED", "")
-    SILENCED = ("SILENCED", "It is not repaired. The node's `ignore_sensors` names it.")
-    PART_REMOVED = ("REMOVED", "It was not seen to be well again. It is no longer there, or no longer monitored.")
+    SILENCED = ("SILENCED", "It has not been repaired, but is now listed in the node's `ignore_sensors`.")
+    PART_REMOVED = ("REMOVED", "No recovery was observed. The part is gone, or is no longer monitored.")
     NODE_REMOVED = ("REMOVED", "The node is no longer in the inventory.")
-    OUT_OF_SERVICE = ("CLOSED", "It was not seen to be well again. The node is now off, or out of service.")
+    OUT_OF_SERVICE = ("CLOSED", "No recovery was observed. The node is now off, or out of service.")
     OVER = ("", "")
     """The end of an event, or of a problem with an operation that a person has dealt with. It needs no message."""
 

@@ -234,7 +234,7 @@ class Situation:
             return None
         if state.stage.outcome == "running":
             return Wait(f"{state.name} is booting.", end)
-        return Wait(f"The boot of {state.name} may still continue by itself.", end)
+        return Wait(f"The boot of {state.name} may still continue on its own.", end)
 
     @cached_property
     def _for_outages(self) -> dict[int, ByHand]:

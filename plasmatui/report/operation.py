@@ -166,7 +166,7 @@ def steps(glyph: Glyphs, now: float, node: NodeRecord, indent: int, *, short: bo
     shown = node.steps
     if short and not node.state.ended and len(shown) > LAST + 1:
         shown = shown[-LAST:]
-        text = f"{' ' * indent}{glyph['ok']} {'done':<9} {len(node.steps) - LAST} steps before these"
+        text = f"{' ' * indent}{glyph['ok']} {'done':<9} {len(node.steps) - LAST} earlier steps"
         lines.append(text_line((text, "role-muted")))
     for step in shown:
         name, role = glyphs.STEP[step.result] if step.result else ("busy", "busy")

@@ -132,7 +132,7 @@ def _before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe
         return after_way_back(node, failure)
     if failure.wipes and state.holds_system:
         what = f"{_FIX} Retry only if you still want to overwrite its data."
-        return _after(node, failure, what, recipe, f"{node} still holds its system.")
+        return _after(node, failure, what, recipe, f"{node} still has its installed system.")
     if Subject.BOOT in failure.traits.subjects and state.holds_system and is_up(state):
         return _after(node, failure, if_needed, recipe, f"{node} is running its installed system.")
     if node in failure.achieved:
@@ -167,8 +167,8 @@ def _after_achieved(node: str, failure: FailedOperation) -> ByHand:
 def _after_command(node: str, failure: FailedOperation) -> ByHand:
     """Only a person decides that a command runs a second time."""
     if error_on(node, failure) == RUN_LEFT_PROCESSES:
-        what = "A reboot kills these processes, so check that they are idle."
+        what = "A reboot will kill these processes, so check that they are idle."
         reboot = Run("reboot", (node,), ("--override", HazardKind.BUSY.value))
         return replace(_after(node, failure, what, AFTER_COMMAND, *_not_reached(failure)), then=reboot)
-    step = _after(node, failure, f"{_FIX} A retry runs the command again.", AFTER_COMMAND)
+    step = _after(node, failure, f"{_FIX} A retry will run the command again.", AFTER_COMMAND)
     return replace(step, then=retry_of(failure))

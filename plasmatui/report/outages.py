@@ -20,10 +20,10 @@ def what_they_share(silent: Sequence[NodeState], states: Mapping[str, NodeState]
     if with_bmc and all(state.bmc.finding for state in with_bmc):
         sentences.append("Their BMCs are unreachable too.")
     elif with_bmc and not any(state.bmc.finding for state in with_bmc):
-        sentences.append("Their BMCs answer.")
+        sentences.append("Their BMCs are responding.")
     running = [state for state in states.values() if state.holds_system and state.power.value is not Power.OFF]
     if len(running) == len(silent):
-        sentences.append("No other node answers, so the fault may be this host's own link.")
+        sentences.append("No other node is responding, so the fault may be this host's own link.")
     return " ".join(sentences)
 
 

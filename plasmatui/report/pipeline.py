@@ -259,7 +259,7 @@ def outlook(record: OperationRecord, found: Estimate) -> str:
         return ""
     if found.overdue is not None:
         return f"{found.overdue.node}: {found.overdue}"
-    return f"{found.words(found.left)} left{' (a guess)' * found.guessed}" if found.left else ""
+    return f"{found.words(found.left)} left{' (estimate)' * found.guessed}" if found.left else ""
 
 
 def time_chart(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[TextLine]:

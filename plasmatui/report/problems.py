@@ -272,7 +272,7 @@ def _of_failed(failure: FailedOperation, states: Mapping[str, NodeState]) -> Ite
         return
     names = tuple(row.node for row in rows)
     back = ", which rolled back" if set(names) <= set(failure.went_back) else ""
-    left = f"; {len(failure.not_begun)} not begun" if failure.not_begun else ""
+    left = f"; {len(failure.not_begun)} not started" if failure.not_begun else ""
     finding = finding_of(rows, failure.number, failure.end)
     yield Problem(
         f"operation {failure.number}",
@@ -301,8 +301,8 @@ def _of_running(record: OperationRecord, states: Mapping[str, NodeState], now: f
         yield problem(Source.RUNNING, f"{words} failed", failed, finding_of(failed, number, record.begin))
     if late := [row for row in rows if _fails_its_check(row, states[row.node], now)]:
         step = late[0].steps[-1]
-        cause = f"Operation {number} ({words}) waits for it to become healthy. {step.progress}".strip()
-        remedy = f"Look at its console and its services. The check {gives_up(step, now)}."
+        cause = f"Operation {number} ({words}) is waiting for it to become healthy. {step.progress}".strip()
+        remedy = f"Check its console and its services. The check {gives_up(step, now)}."
         yield problem(
             Source.RUNNING, "not healthy yet", late, Finding("waiting", Severity.WARNING, cause, remedy, step.begin)
         )

@@ -123,7 +123,7 @@ def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = No
         why = work.node.message or f"{work.order}, operation {work.number}"
         return Standing(condition, "queued", "role-muted", cell(why, "muted"))
     if state.in_rescue and not state.finding(IN_INSTALLER):
-        detail = f"It runs the installer. `plasmatui boot {state.name} --disk` starts its system."
+        detail = f"It is running the installer. `plasmatui boot {state.name} --disk` starts its system."
         return Standing(condition, "in rescue", "role-mark", Cell(reason(work.node) if work else detail))
     failed = condition is Condition.FAILED
     faults = faults_to_show(state)
@@ -245,14 +245,17 @@ def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *,
     elif condition is Condition.LOCKED:
         style = "role-mark"
     elif state.lifecycle is Lifecycle.INSTALLED and condition is Condition.ON:
-        word, detail = "installed", cell("Its services have not answered yet.", "muted")
+        word, detail = "installed", cell("Its services have not responded yet.", "muted")
     elif state.lifecycle not in _USUAL or state.flags:
         word, style = lifecycle_cell(state, glyph).text, lifecycle_cell(state, glyph).style
     elif condition is Condition.UNKNOWN:
         word, style = "no BMC" if state.bmc.status is BmcStatus.NONE else f"BMC {state.bmc.status}", "role-unknown"
         detail = Cell(clean_line(state.bmc.message, 240))
     elif condition is Condition.ON and state.health is Health.OK:
-        word, detail = "on, health unknown", cell("Its services answer, but no login has read its system yet.", "muted")
+        word, detail = (
+            "on, health unknown",
+            cell("Its services are responding, but its system has not been checked over SSH yet.", "muted"),
+        )
     elif condition is Condition.READY:
         word = "ready to install"
     elif condition is Condition.OFF:

@@ -130,7 +130,7 @@ def _explained_by_failure(cause: Cause, failure: FailedOperation, by_hand: ByHan
             by_hand,
             fact=failure_fact(failure),
             basis=basis_of(node, failure),
-            notes=(f"{node} is in the installer, and still holds its system.",),
+            notes=(f"{node} is in the installer, and still has its installed system.",),
             what=_FIX,
             recipe=recipe_after(failure),
         )

@@ -56,7 +56,7 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
         if name in found:
             self.theme = name
         else:
-            self._theme_problems.append(f"no theme {name!r}; themes: {', '.join(found)}")
+            self._theme_problems.append(f"unknown theme {name!r}; themes: {', '.join(found)}")
             self.theme = themes.DEFAULT if themes.DEFAULT in found else "textual-dark"
         self.stylesheet.set_variables(self.get_css_variables())
         self._link_task: asyncio.Task[None] | None = None

@@ -147,7 +147,7 @@ class Context(Struct, eq=False):
         if not self.store.link.online:
             return "the engine is not connected"
         if self.store.link.silent:
-            return "the engine does not answer"
+            return "the engine is not responding"
         if self.store.past is not None:
             return not_of_the_past(self.store.past)
         return ""
@@ -195,9 +195,9 @@ class ContextApp(TypeAheadApp, PacedApp[int]):
     def set_theme(self, name: str) -> str:
         """Switch to a theme. Return the error, "" on success."""
         if name not in self.theme_names:
-            return f"no theme {name!r}; themes: {', '.join(self.theme_names)}"
+            return f"unknown theme {name!r}; themes: {', '.join(self.theme_names)}"
         if self.no_colour and name != themes.SIXTEEN:
-            return "NO_COLOR is set: only the theme ansi-16 sends no colours"
+            return "NO_COLOR is set: only the theme ansi-16 works without colours"
         self.theme = self.theme_chosen = name
         return ""
 

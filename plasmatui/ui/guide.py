@@ -89,9 +89,9 @@ class Guide(Line):
         elif missing.first_boot:
             text, act, effect = "The boot servers have an installer.", "boot", "boot a machine into it"
         elif missing.flake:
-            text, act, effect = "An installation needs a flake.", "install", "generate one, or name yours"
+            text, act, effect = "An installation needs a flake.", "install", "generate one, or use yours"
         elif missing.programs:
-            text, act, effect = f"An installation needs {' and '.join(missing.programs)}.", "install", "get them"
+            text, act, effect = f"An installation needs {' and '.join(missing.programs)}.", "install", "install"
         else:
             return []
         key = self._main.context.keymap.first(f"nodes.{act}")
@@ -104,7 +104,7 @@ class Guide(Line):
         if missing is not None and act == "boot" and not missing.image.isdisjoint(targets):
             lines = (
                 "There is no installer for these machines to boot.",
-                "The one of nix-community/nixos-images can be downloaded now; it has about 500 MB.",
+                "You can download one from nix-community/nixos-images now (about 500 MB).",
             )
             self._propose("No installer", lines, "fetch it", self._own_command("images", "fetch"), then, then)
         elif missing is not None and act == "install":
@@ -117,15 +117,15 @@ class Guide(Line):
             self._offer_programs(missing.programs, then)
 
         argv = self._own_command("setup", "flake", fold(targets))
-        disks = "You choose the disk of each machine that runs the installer. Nothing is wiped yet."
+        disks = "You will choose a disk for each machine that is running the installer. Nothing is wiped yet."
         if missing.ssh_only.issuperset(targets):
-            disks = "The servers keep the network that the inventory has recorded. Nothing is wiped yet."
+            disks = "The servers will keep the network settings in the inventory. Nothing is wiped yet."
         if not missing.flake.isdisjoint(targets):
-            lines = ("NixOS is installed from a flake, and the inventory names none.", disks)
-            self._propose("No flake", lines, "generate one, or name yours", argv, go_on, then)
+            lines = ("NixOS is installed from a flake, but the inventory does not specify one.", disks)
+            self._propose("No flake", lines, "generate one, or use yours", argv, go_on, then)
         elif lacking := missing.disks.intersection(targets):
             self._propose(
-                "No disk", (f"The inventory names no disk of {fold(lacking)}.", disks), "choose", argv, go_on, then
+                "No disk", (f"The inventory specifies no disk for {fold(lacking)}.", disks), "choose", argv, go_on, then
             )
         else:
             go_on()
@@ -163,7 +163,7 @@ class Guide(Line):
             else:
                 declined()
 
-        self._main.app.push_screen(ConfirmDialog(title, lines, 0, yes=yes, no="go on without"), answered)
+        self._main.app.push_screen(ConfirmDialog(title, lines, 0, yes=yes, no="continue anyway"), answered)
 
     async def _supply(self, argv: Sequence[str], then: Callable[[], None]) -> None:
         from plasmatui.ui.terminal.programs import run_in_terminal

@@ -26,9 +26,9 @@ global.help: "? h"
 ```
 
 Your key wins: an action that has it as a default loses it. A line that names an unknown action or key, a key that
-another line gives to the same scope, or for an act a key that is no upper-case letter, is ignored, with a message at
-the start; the other lines hold. A name that an action had in an earlier release stays valid. Actions marked "fixed"
-cannot be changed.
+another line gives to the same scope, or anything but an upper-case letter for an acting key, is ignored, with a
+message at startup. The other lines still apply. A name that an action had in an earlier release stays valid. Actions
+marked "fixed" cannot be changed.
 """
 
 

@@ -23,13 +23,11 @@ def check_terminal() -> None:
         NoTerminalError: it is a pipe, a file, or `TERM` is unset or "dumb".
     """
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
-        raise NoTerminalError(
-            "the screen needs a terminal, not a pipe or file; use a command such as `plasmatui nodes`"
-        )
+        raise NoTerminalError("the TUI needs a terminal, not a pipe or file; use a command such as `plasmatui nodes`")
     term = os.environ.get("TERM", "")
     if term in ("", "dumb"):
         raise NoTerminalError(
-            f"the screen cannot be drawn with TERM={term or 'unset'}; try TERM=xterm-256color, or a command such as "
+            f"the TUI cannot run with TERM={term or 'unset'}; try TERM=xterm-256color, or a command such as "
             "`plasmatui nodes`"
         )
 

@@ -153,17 +153,17 @@ def _any_yaml(path: Path, text: str) -> object:
     try:
         return read_plain(text.removeprefix("\ufeff"))
     except PlainError as error:
-        raise ThemeError(f"{path}:{error.line}:{error.column}: not YAML that can be read: {error}") from error
+        raise ThemeError(f"{path}:{error.line}:{error.column}: invalid YAML: {error}") from error
 
 
 def _theme(path: Path, data: dict[Any, Any]) -> ThemeFile:
     strange = sorted(shown(str(key)) for key in set(data) - _KEYS)
     name = data.get("name", path.stem)
     if not isinstance(name, str) or not name.replace("-", "").replace("_", "").isalnum():
-        raise ThemeError(f"{path}: name: letters, digits, - and _ are expected")
+        raise ThemeError(f"{path}: name: expected letters, digits, - and _")
     for flag in ("dark", "ansi"):
         if not isinstance(data.get(flag, False), bool):
-            raise ThemeError(f"{path}: {flag}: true or false is expected")
+            raise ThemeError(f"{path}: {flag}: expected true or false")
     colours, more = _colours(path, "colors", data.get("colors"), _COLOURS)
     strange += more
     if "primary" not in colours:

@@ -29,11 +29,11 @@ LAST = 45.0
 """Seconds that the last line is shown."""
 
 LESSONS: Final = (
-    ((InstallOrder, ProvisionOrder), "nodes.install", "{} runs the installer.", "install NixOS on it"),
-    ((DrainOrder,), "nodes.drain", "Now take {} out of service.", "drain it: its VMs move away"),
+    ((InstallOrder, ProvisionOrder), "nodes.install", "{} is running the installer.", "install NixOS on it"),
+    ((DrainOrder,), "nodes.drain", "Now take {} out of service.", "drain it: its VMs migrate"),
     ((UndrainOrder,), "nodes.undrain", "{} is drained.", "undrain it"),
     ((UpdateOrder,), "nodes.update", "The flake has a newer system for {}.", "update it"),
-    ((RollbackOrder,), "nodes.rollback", "{} still has its earlier systems.", "roll it back"),
+    ((RollbackOrder,), "nodes.rollback", "{} still has its older generations.", "roll it back"),
 )
 """After the boot: the orders that complete a lesson, the action that gives them, and the words for both."""
 
@@ -86,16 +86,16 @@ class Tour:
         outcome = stage.outcome if stage is not None and stage.since >= self._begun else ""
         self._stopped = self._stopped or outcome == "stopped"
         if self._main.view.SCOPE not in ("nodes", "node"):  # the keys below mean something else there
-            return [] if self._until else _line("The tour goes on in view 1.", (first("global.nodes"), "back"))
+            return [] if self._until else _line("The tour continues in view 1.", (first("global.nodes"), "back"))
         if not self._stopped:
-            return _line(f"{len(self._nodes)} machines boot from the network. Watch {last}.")
+            return _line(f"{len(self._nodes)} machines are booting from the network. Watch {last}.")
         if outcome == "stopped" and last not in at_work(store):
-            again = (first("nodes.retry"), "boot it again (its kernel is published now)")
+            again = (first("nodes.retry"), "retry (its kernel is now published)")
             return _line(f"{last} stopped.", again, (first("nodes.evidence"), "evidence"), before)
         if outcome == "stopped":
             return _line(f"{last} stopped.", (first("nodes.evidence"), "evidence"), before)
         if (work := at_work(store).get(last)) is not None and isinstance(work[0].order, BootOrder):
-            return _line(f"{last} boots again.", before)
+            return _line(f"{last} is booting again.", before)
         if lesson := self._lesson():
             return lesson
         self._until = self._until or store.clock() + LAST
@@ -119,15 +119,17 @@ class Tour:
             if any(each.state.ended or (installs and not watched) for each in given):
                 continue
             if given:
-                text = f"The {order_words(given[0].order)} runs.{' Select another node to go on.' if installs else ''}"
-                return _line(text, (first("global.operations"), "see its phases"))
+                text = f"The {order_words(given[0].order)} is in progress."
+                if installs:
+                    text = "Installing. Select another node to continue."
+                return _line(text, (first("global.operations"), "see progress"))
             node = self._nodes[-1] if installs else self._choose_worker()
             if kinds is LESSONS[2][0]:
                 node = next((name for name, state in context.store.states.items() if state.is_drained), "")
             if not node:
                 continue
             if context.store.pending:
-                return _line("The plan is made in the background. Its line below says how far it is.")
+                return _line("Planning in the background. The line below shows the progress.")
             away = "" if context.targets() == (node,) else f" Select {node}."
             return _line(f"{text.format(node)}{away}", (first(action), verb))
         return []

@@ -136,16 +136,16 @@ class WelcomeScreen(PacedScreen[object]):
             path = write_starter(self._trouble.starter)
         except (OSError, UnsafeDirectoryError) as error:
             why = error.strerror if isinstance(error, OSError) else str(error)
-            self._said = (text_line((f" It cannot be written: {self._trouble.starter}: {why}", "bold role-error")),)
+            self._said = (text_line((f" Could not write {self._trouble.starter}: {why}", "bold role-error")),)
         else:
             again = self._keymap.first("start.again")
             self._trouble = Trouble(
-                f"A first inventory was written to {path}",
+                f"A starter inventory was written to {path}",
                 (
-                    "1. Edit it in another terminal: the addresses of your BMCs, their user.",
-                    f"2. plasmatui -i {path} check   names every mistake with its place.",
-                    "3. Leave, set the variable PLASMATUI_BMC_PASSWORD, and start plasmatui again. Where the inventory",
-                    f"   names a file for the password, {again} is enough: the screen opens, and the BMCs are asked.",
+                    "1. Edit it in another terminal: add your BMCs' addresses and user name.",
+                    f"2. plasmatui -i {path} check   reports each error and its location.",
+                    "3. Quit, set the variable PLASMATUI_BMC_PASSWORD, and start plasmatui again. If the inventory",
+                    f"   uses a password file, just press {again} to open the TUI and connect to the BMCs.",
                 ),
             )
             self._said = ()

@@ -17,9 +17,9 @@ CHANGES = 1000.0
 
 VIEWS = {
     "2": "consoles 1-",
-    "3": "names no logs",
+    "3": "lists no DHCP",
     "4": "0 operations",
-    "5": "does not poll services",
+    "5": "is not polling services",
     "6": "no image is published",
     "1": "NODE",
 }

@@ -91,7 +91,7 @@ def test_servers_that_autopilot_removed_count_as_lost(consul, plasmatui):
 
     health = plasmatui("health")
 
-    assert (health.code, "no member: n4, n5" in health.text) == (3, True)
+    assert (health.code, "not a member: n4, n5" in health.text) == (3, True)
     assert "3 of 5 voters healthy" in plasmatui.refused("power off n3 --yes")
 
 

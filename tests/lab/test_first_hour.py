@@ -126,7 +126,7 @@ def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
     assert lab.ssh("cat .local/state/plasmatui/serve/*/dhcp.log").stdout.count("started, version") == 1
 
     terminal.press("q")
-    terminal.wait_for("Leave the screen")
+    terminal.wait_for("Quit plasmatui")
     time.sleep(GUARD)
     terminal.press("y")
     terminal.wait_for(r"\$\s*\Z")

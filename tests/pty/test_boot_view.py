@@ -19,7 +19,7 @@ def test_an_edited_file_is_a_drift_until_it_is_rendered_again() -> None:
         screen = lab.screen(rows=50, columns=120)
         screen.see("connected  ")
         screen.send(b"6")
-        screen.see(r"\d+ files as rendered now")
+        screen.see(r"\d+ files up to date")
         kea = out / "server/etc/kea/kea-dhcp4.conf"
         kea.write_text(kea.read_text().replace("lifetime", "lifetimo", 1))
         screen.press_until(b"r", r"differs +dhcp +\S+kea-dhcp4.conf")
@@ -30,6 +30,6 @@ def test_an_edited_file_is_a_drift_until_it_is_rendered_again() -> None:
         screen.escape("lifetimo")
         assert lab.cli("render", "--only", "dhcp", "-o", str(out)).code == 0
         screen.send(b"r")
-        screen.see(r"✓ \d+ files as rendered now")
+        screen.see(r"✓ \d+ files up to date")
         screen.see(r"ok +http .*boot\.ipxe")
         screen.see(r"\A(?![\s\S]*(differs|boot-script))")  # HTTP delivers it, though it is not on disk

@@ -21,9 +21,9 @@ def test_first_run(private_directories: Path) -> None:
     environment = {"PYTHONPATH": str(ROOT), "LC_ALL": "C.UTF-8"}
     with Screen(command, rows=24, columns=80, environment=environment) as screen:
         screen.see("no rack to show yet")
-        screen.see("Write a first inventory")
+        screen.see("Write a starter inventory")
         screen.send(b"w")
-        screen.see("A first inventory was written")
+        screen.see("A starter inventory was written")
         path = Path(os.environ["XDG_CONFIG_HOME"]) / "plasmatui" / "inventory.yaml"
         text = path.read_text()
         line = text[: text.index("  driver:")].count("\n") + 1

@@ -36,7 +36,7 @@ MARKS = ("\x1b]", "\x1b[?1049h", "\x1bP")
 
 def leave(screen: Screen) -> bytes:
     """Quit with the keyboard; all that the screen ever wrote."""
-    screen.press_until(b"q", "Leave the screen")
+    screen.press_until(b"q", "Quit plasmatui")
     screen.send(b"y")
     assert screen.wait() == 0, f"it did not leave:\n{screen.text}"
     return bytes(screen.output)

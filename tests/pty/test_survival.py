@@ -89,7 +89,7 @@ def ended_well(lab: Site) -> None:
 
 def leave(screen: Screen) -> None:
     """Quit with the keyboard; the terminal is as it was."""
-    screen.press_until(b"q", "Leave the screen")
+    screen.press_until(b"q", "Quit plasmatui")
     screen.send(b"y")
     assert screen.wait() == 0, f"it did not leave:\n{screen.text}"
     restored(screen)

@@ -58,7 +58,7 @@ def tour(screen: Screen) -> bytes:
         screen.send(keys)
         screen.see(pattern)
         screen.escape(pattern)
-    screen.press_until(b"q", "Leave the screen")
+    screen.press_until(b"q", "Quit plasmatui")
     screen.send(b"y")
     assert screen.wait() == 0
     written = bytes(screen.output)
@@ -99,7 +99,7 @@ def test_too_small_says_so_and_recovers(lab: Site) -> None:
     screen.see("12x3")
     screen.resize(24, 80)
     shown(screen)
-    screen.press_until(b"q", "Leave the screen")
+    screen.press_until(b"q", "Quit plasmatui")
     screen.send(b"y")
     assert screen.wait() == 0
 
@@ -125,7 +125,7 @@ def test_ascii_256_colours_and_no_mouse(lab: Site) -> None:
 @pytest.mark.parametrize("environment", [{"LC_ALL": "C"}, {"LC_ALL": "POSIX", "PYTHONUTF8": "0"}])
 def test_locale_c(lab: Site, environment: dict[str, str]) -> None:
     screen = shown(lab.screen(environment=environment))
-    screen.press_until(b"q", "Leave the screen")
+    screen.press_until(b"q", "Quit plasmatui")
     screen.send(b"y")
     assert screen.wait() == 0
     assert violations(bytes(screen.output)) == []

@@ -207,7 +207,7 @@ def test_engine_of_another_version(lab: Site) -> None:
     screen.send(b"!")
     screen.see(f"Problems +enter(?s:.)*process {pid}")
     screen.escape("Problems +enter")  # the reason stands below it as well
-    screen.press_until(b"q", "Leave the screen")
+    screen.press_until(b"q", "Quit plasmatui")
     screen.send(b"y")
     assert screen.wait() == 0
     stopped = other("engine", "stop")

@@ -217,7 +217,7 @@ def test_dead_switch_is_one_alert_with_a_step_for_a_person_and_recover_restarts_
         day.story.wait(1200)
         assert steps_of(day) == ["plasmatui help repair bring-back-nodes-that-became-unreachable-together"]
         assert len({alert.text for alert in day.site.alerts if not alert.id.startswith("operation")}) == 1
-        assert "Their BMCs answer" in day.site.alerts[-1].text
+        assert "Their BMCs are responding" in day.site.alerts[-1].text
         day.finish()
         assert restarts_of(day) == 0
 

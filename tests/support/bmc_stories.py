@@ -157,7 +157,7 @@ def by_keys(inventory: Path, limit: float) -> dict[str, Any]:
     told |= {"rows": rows, "stages": stages}
     tmux.press("Enter")
     told["boot"] = tmux.see(r"waiting for SSH +\d", 30.0, "]")
-    tmux.see("Leave the screen", limit, "q")
+    tmux.see("Quit plasmatui", limit, "q")
     tmux.press("y")
     return told | {"timeline": _timeline(inventory), "status": ask(inventory, "power", "status", NODE)}
 

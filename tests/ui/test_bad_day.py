@@ -193,4 +193,4 @@ async def test_the_details_name_each_switch_port_and_one_that_is_no_longer_heard
     async with cockpit(world, (120, 40)) as ui:
         await ui.press("enter", "]", "]", "]")
         await ui.settle(lambda: "eno1: port Eth7 of leaf1" in ui.text())
-        assert 'eno2: port "?/?7" of leaf2  not heard since' in ui.text()
+        assert 'eno2: port "?/?7" of leaf2  not seen since' in ui.text()

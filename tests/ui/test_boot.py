@@ -52,7 +52,7 @@ async def test_enrolling_can_be_left_and_says_what_is_wrong(cockpit) -> None:
     world.answers[wire.EnrolNode] = refuse
     async with cockpit(world) as ui:
         await ui.press("6", "E", "enter")
-        await ui.settle(lambda: "a name is needed" in ui.text())
+        await ui.settle(lambda: "a name is required" in ui.text())
         await ui.type("node01")
         await ui.press("enter")
         await ui.settle(lambda: "node01 is there already" in ui.text())

@@ -80,7 +80,7 @@ async def test_why_it_ended_is_said(cockpit) -> None:
     async with cockpit(Gone()) as ui:
         await ui.press("6", "c")
         await ui.settle(lambda: "the engine [/] is tired" in ui.text())
-        assert "not yet" in ui.text()
+        assert "pending" in ui.text()
 
 
 async def test_words_narrow_it_and_the_fix_is_copied(cockpit) -> None:
@@ -100,7 +100,7 @@ async def test_words_narrow_it_and_the_fix_is_copied(cockpit) -> None:
         await ui.settle(lambda: "loader-architecture" in ui.text())
         await ui.press("slash")
         await ui.type("nowhere")
-        await ui.settle(lambda: "no check has 'nowhere' in it" in ui.text())
+        await ui.settle(lambda: "no check matches 'nowhere'" in ui.text())
 
 
 async def test_hidden_it_draws_nothing_and_goes_on(cockpit, monkeypatch) -> None:

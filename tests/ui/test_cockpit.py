@@ -327,7 +327,7 @@ async def test_a_drain_shows_what_it_waits_for(cockpit) -> None:
     [
         ("service-unhealthy", ("kubernetes: NotReady",), "kubernetes not ready"),
         ("service-unhealthy", ("iam: failed", "flaredb: failed"), "2 services unhealthy"),
-        ("service-silent", ("iam: timed out",), "iam silent"),
+        ("service-silent", ("iam: timed out",), "iam not responding"),
         ("no-dhcp-answer", (), "no DHCP answer"),
     ],
 )

@@ -46,7 +46,7 @@ WRONG = [
     ("bootdev floppy node01", "'floppy' is not one of"),
     ("console node[01-02]", "expected one node, found 2"),
     ("poewr on node01", "did you mean power"),
-    ("theme nothing", "no theme 'nothing'"),
+    ("theme nothing", "unknown theme 'nothing'"),
     ("power on 'node01", "No closing quotation"),
     ("[/]", "no command '[/]'"),
 ]

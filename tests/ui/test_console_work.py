@@ -78,7 +78,7 @@ async def test_the_search_covers_the_recording_and_counts_each_hit_once(cockpit)
             assert "EDAC DIMM_B2 first" in ui.text()
             assert "before it" in ui.text()
         await ui.send(b"/device\r")
-        await ui.settle(lambda: any("too many hits" in toast for toast in ui.toasts()))
+        await ui.settle(lambda: any("too many matches" in toast for toast in ui.toasts()))
         await ui.press("escape")
         assert console.all_text() == lines
 

@@ -220,8 +220,8 @@ async def test_after_an_order_the_consoles_begin_at_its_first_node(cockpit) -> N
 
 
 EMPTY_TILES = [
-    (ConsoleState(ConsoleStatus.HELD, finding="sol-in-use"), ("Another client of the BMC", "ctrl+e o")),
-    (ConsoleState(ConsoleStatus.WAITING, message="no answer", retry_at=NOW + 20), ("no answer", "Next try in 20s")),
+    (ConsoleState(ConsoleStatus.HELD, finding="sol-in-use"), ("Another BMC client", "ctrl+e o")),
+    (ConsoleState(ConsoleStatus.WAITING, message="no answer", retry_at=NOW + 20), ("no answer", "Retrying in 20s")),
     (ConsoleState(ConsoleStatus.UNAVAILABLE, message="SOL is disabled"), ("no console", "SOL is disabled")),
     (ConsoleState(ConsoleStatus.OPEN, recording=True), ("No output yet",)),
 ]
@@ -244,7 +244,7 @@ async def test_what_a_machine_said_stays_above_why_its_console_is_closed(cockpit
         await ui.settle(lambda: "login:" in ui.text())
         assert "said nothing" not in ui.text()
         ui.world.change("node01", console=ConsoleState(ConsoleStatus.HELD))
-        await ui.settle(lambda: "Another client" in ui.text())
+        await ui.settle(lambda: "Another BMC client" in ui.text())
         assert "login:" in ui.text()
 
 

@@ -92,7 +92,7 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
 
         ui.main.orders.give("rollback", ("node06",))
         await ui.settle()
-        assert (ui.dialog, ui.toasts()[-1]) == (ui.main, "No rollback of node06: the power is off")
+        assert (ui.dialog, ui.toasts()[-1]) == (ui.main, "Cannot roll back node06: the power is off")
 
 
 async def test_first_page_of_recover_names_what_speaks_against_it(rack_cockpit) -> None:

@@ -114,7 +114,7 @@ async def test_a_plan_in_the_background_outlives_the_screen_and_then_asks(rack_c
     async with rack_cockpit((80, 24), nodes=1, on=0) as ui:
         store, machine = ui.context.store, ui.world.rack.machines["node01"]
         await ui.press("P", "o")
-        await ui.settle(lambda: "& go on in the background" in ui.text())
+        await ui.settle(lambda: "& continue in the background" in ui.text())
         await ui.press("&")
         await ui.settle(lambda: ui.dialog is ui.main and "power on node01 is being prepared" in ui.text())
         await ui.press("4")
@@ -124,7 +124,7 @@ async def test_a_plan_in_the_background_outlives_the_screen_and_then_asks(rack_c
         ui.context.link._lost.done() or ui.context.link._lost.set_result("the terminal was closed")
         await ui.settle(lambda: store.link.online and store.link.since != since)
         builds.set()
-        await ui.settle(lambda: "Q look and confirm" in ui.text())
+        await ui.settle(lambda: "Q review and confirm" in ui.text())
         assert (ui.dialog, machine.counters.orders) == (ui.main, 0), "it does not interrupt a user who has gone on"
 
         await ui.plan("Q")
@@ -204,7 +204,7 @@ async def test_esc_leaves_the_plan_of_another_screen_and_says_so(rack_cockpit, b
         await other.ask(wire.KeepPlan())
         builds.set()
         await planning
-        await ui.settle(lambda: "Q look and confirm" in ui.text())
+        await ui.settle(lambda: "Q review and confirm" in ui.text())
         await ui.plan("Q")
         assert "esc: leave it waiting" in ui.text()
         await ui.press("escape")
@@ -231,7 +231,7 @@ async def test_silent_services_are_counted_and_80x24_shows_all_parts(cockpit):
         row = NodeRecord("node07", OperationState.FAILED, error="timeout", message="node07: it is not healthy")
         world.push(failed=(FailedOperation(1, "update", "update", NOW, (row,), ("node07",), ("node08", "node09")),))
         await ui.settle(
-            lambda: "update 1 stopped at node07, which rolled back; 2 not begun" in ui.main.view.health.text
+            lambda: "update 1 stopped at node07, which rolled back; 2 not started" in ui.main.view.health.text
         )
         ui.main.tell("word " * 100, "warning")
         await ui.settle(lambda: "ctrl+n: all" in ui.text())

@@ -34,7 +34,7 @@ async def test_problems_come_first_and_the_service_under_the_cursor_is_told(cock
         assert text.index("flaredb") < text.index("chainfire"), "the worst group comes first"
         assert "node02 chainfire  ✗ failed  since 22:12:38Z  1200 ms" in text
         await ui.press("down", "right", "right")
-        assert "node01 iam  ? silent" in ui.text()
+        assert "node01 iam  ? no reply" in ui.text()
         assert "→ Look at `systemctl status iam.service` on node01." in ui.text()
         assert "✓!" in ui.text(), "that TLS was not verified"
         await ui.press("down", "left")
@@ -179,7 +179,7 @@ async def test_filter_and_problems_narrow_it_and_escape_widens(cockpit) -> None:
 async def test_without_a_cluster_it_says_so_and_asks_when_told(cockpit) -> None:
     async with cockpit(FakeWorld()) as ui:
         await ui.press("5")
-        await ui.settle(lambda: "names no CA" in ui.text())
+        await ui.settle(lambda: "has no CA" in ui.text())
         await ui.press("down", "right", "enter", "ctrl+r")
         await ui.settle(lambda: ui.world.of(wire.LookHealth))
 

@@ -92,7 +92,7 @@ async def test_filters(cockpit) -> None:
         await ui.press("f")
         await ui.type("(")
         await ui.press("enter")
-        assert "no regular expression" in ui.text()
+        assert "invalid regular expression" in ui.text()
         await ui.press("escape", "colon")
         await ui.type("logs tftp")
         await ui.press("enter")

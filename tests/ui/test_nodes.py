@@ -259,7 +259,7 @@ async def test_ctrl_c_twice_leaves(cockpit) -> None:
 async def test_node_in_full_shows_the_breaker(cockpit) -> None:
     async with cockpit() as ui:
         ui.main.spawn(ui.main.open_node("node09", "details"), "open")
-        await ui.settle(lambda: "5 tries failed in a row; next try in 20s" in ui.text())
+        await ui.settle(lambda: "5 attempts failed in a row; retrying in 20s" in ui.text())
         assert "bmc-unreachable" in ui.text()
         await ui.press("escape")
         await ui.settle(lambda: ui.main.view_name == "nodes")

@@ -106,11 +106,11 @@ async def test_the_bar_is_loud_about_who_waits_and_what_failed(cockpit) -> None:
         bar = ui.main.bars.jobs[0].plain
         for words in ("▲ node02 asks", "✗ 1 failed", "3/6 done", "node01: The step install 40s 2.0x usual"):
             assert words in bar
-        told = "operation 7 waits for you: node02: Wipe the disks"
+        told = "operation 7 needs an answer: node02: Wipe the disks"
         await ui.settle(lambda: any(told in toast for toast in ui.toasts()))
         ui.world.push(operations=(msgspec.structs.replace(install(), by="bob"),))
         await ui.settle(lambda: ui.context.store.operations[7].by == "bob" and not ui.main._pending)
-        assert sum("waits for you" in toast for toast in ui.toasts()) == 1, "the same question is told once"
+        assert sum("needs an answer" in toast for toast in ui.toasts()) == 1, "the same question is told once"
 
 
 async def test_the_bar_takes_no_row_from_the_grid(cockpit) -> None:
@@ -187,7 +187,7 @@ async def test_hold_and_let_go_on(cockpit, no_guard) -> None:
     async with cockpit(world()) as ui:
         await open_view(ui)
         await ui.press("H")
-        assert "No other node or step begins" in ui.text()
+        assert "Running steps will finish" in ui.text()
         await ui.press("y")
         await ui.settle(lambda: "held by anna  (H: release)" in ui.text())
         assert ui.world.of(wire.HoldOperation) == [wire.HoldOperation(7)]
@@ -291,7 +291,7 @@ async def test_search_reads_all_pages_and_save_writes_them(cockpit, tmp_path) ->
 async def test_the_nodes_tab_shows_its_part(cockpit) -> None:
     async with cockpit(world()) as ui:
         await ui.press("down", "enter")
-        await ui.settle(lambda: "asks: Wipe the disks" in ui.text())
+        await ui.settle(lambda: "question: Wipe the disks" in ui.text())
         assert "operation 7 install  ▲ held" in ui.text()
         assert "▲ uncertain The step disko" in ui.text()
 
@@ -325,8 +325,8 @@ async def test_the_command_log_is_narrowed_to_the_operation_and_by_words(cockpit
 OPS_LINES = [
     ("ops cancel 7", "Cancel operation 7"),
     ("ops hold 7", "Hold operation 7"),
-    ("ops release 7", "node02 asks (operation 7: install)"),
-    ("ops release 7 node03", "asks nothing about node03"),
+    ("ops release 7", "node02 needs an answer (operation 7: install)"),
+    ("ops release 7 node03", "has no question about node03"),
     ("ops log 7 node05", "log of node05"),
     ("ops 7", "1 operation"),
     ("ops retry 7", "still running"),

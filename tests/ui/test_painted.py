@@ -168,9 +168,9 @@ async def test_the_painted_screen_equals_a_freshly_opened_one(cockpit, painted, 
 async def test_nothing_of_the_last_node_stays_when_it_is_removed(cockpit) -> None:
     world = cluster()
     async with cockpit(world, grid=True) as ui:
-        await ui.settle(lambda: "iam silent  for" in ui.text())
+        await ui.settle(lambda: "iam not responding  for" in ui.text())
         world.push(nodes=())
         await ui.settle(lambda: "0 nodes" in ui.text())
         await ui.pilot.pause(SETTLED)
-        assert "iam silent" not in ui.text()
+        assert "iam not responding" not in ui.text()
         assert "No output yet" not in ui.text()

@@ -47,7 +47,7 @@ async def test_everything_is_shown_with_what_is_wrong_and_what_to_do(cockpit) ->
             "10.0.100.10 port 69 does not answer", "fix systemctl status tftpd-hpa",
             "verified active control-plane", "booted by node[01-03]", "damaged", "says [/] 402000000",
             "fix plasmatui images deploy worker", "nixos/rescue was not published by plasmatui", "differs",
-            "/etc/kea/kea-dhcp4.conf", "9 files as rendered now", "52:54:00:aa:bb:cc", "Events 8",
+            "/etc/kea/kea-dhcp4.conf", "9 files up to date", "52:54:00:aa:bb:cc", "Events 8",
         ):  # fmt: skip
             assert part in text, part
 
@@ -133,7 +133,7 @@ async def test_a_version_is_read_and_the_reading_can_be_left(cockpit) -> None:
     async with cockpit(world) as ui:
         await opened(ui)
         await ui.press("v")
-        assert any("choose a version" in toast for toast in ui.toasts())
+        assert any("select an image version" in toast for toast in ui.toasts())
         await at(ui, f"image {OLD}")
         versions = tuple(
             msgspec.structs.replace(each, verified=NOW) if each.name == OLD else each for each in world.images.versions
@@ -142,7 +142,7 @@ async def test_a_version_is_read_and_the_reading_can_be_left(cockpit) -> None:
         await ui.press("v")
         await ui.settle(lambda: "read 240 MB" in ui.text())
         await ui.press("v")
-        assert any("esc ends that" in toast for toast in ui.toasts())
+        assert any("esc cancels" in toast for toast in ui.toasts())
         await ui.press("escape")
         await ui.settle(lambda: "read 240 MB" not in ui.text())
         world.reads.set()
@@ -160,7 +160,7 @@ async def test_activating_asks_first_and_then_tells(cockpit) -> None:
         await opened(ui)
         await at(ui, f"image {WORKER}")
         await ui.press("A")
-        assert any("boot worker.20231114T200000Z-89abcdef already" in toast for toast in ui.toasts())
+        assert any("worker.20231114T200000Z-89abcdef is already active" in toast for toast in ui.toasts())
         await at(ui, f"image {BROKEN}")
         await ui.press("A")
         assert any("is damaged" in toast for toast in ui.toasts())

@@ -116,7 +116,7 @@ def test_keymap_overrides_by_id() -> None:
         ("nodes.wide: f9\nnodes.problems: f9", ["nodes.problems and nodes.wide ignored"]),
         ("dialog.accept: z", ["dialog.accept", "fixed"]),
         ("- a list", ["expected action ids"]),
-        ("a: [", ["not YAML"]),
+        ("a: [", ["invalid YAML"]),
     ],
 )
 def test_a_bad_line_changes_nothing_and_says_why_and_the_others_hold(text: str, words: list[str]) -> None:

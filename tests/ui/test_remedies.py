@@ -193,7 +193,7 @@ async def test_a_lost_majority_is_one_problem_whose_key_switches_the_voter_on(co
             "✗ quorum lost etcd",
             "node01 down",
             "node02 AC lost",
-            "node03 runs; leave it on",
+            "node03 is up; leave it on",
             "F power on node02",
         ]
         for keys in (("F",), ("end", "exclamation_mark", "F")):
@@ -254,4 +254,4 @@ async def test_the_manual_opens_at_a_page_and_is_searched(cockpit):
         await ui.press("escape", "escape", "escape")
         assert ui.dialog is ui.main
         ui.main.do("docs [/] zzyzx")
-        await ui.settle(lambda: "No section has" in ui.text())
+        await ui.settle(lambda: "No section contains" in ui.text())

@@ -82,7 +82,7 @@ def test_a_crash_leaves_two_lines_and_a_private_file(inventory: Path, private_di
     after = bytes(term.output[before:])
     assert b"hunter2" not in after
     assert b"Traceback" not in after
-    assert b"the engine and its operations go on" in after
+    assert b"the engine and its operations are still running" in after
     (path,) = (private_directories / "state" / "plasmatui" / "crash").iterdir()
     assert path.stat().st_mode & 0o777 == 0o600
     text = path.read_text()
@@ -124,6 +124,6 @@ def test_another_program_gets_the_terminal_and_the_screen_comes_back(inventory: 
         assert term.read(60, READY)
         assert READY in bytes(term.output)[seen:]
         term.send(b"q")
-        assert term.read(60, b"continues without")
+        assert term.read(60, b"will keep running")
         term.send(b"y")
         assert term.wait(60) == 0

@@ -96,7 +96,7 @@ def test_a_users_theme_with_defaults() -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("name: [", "not YAML"),
+        ("name: [", "invalid YAML"),
         ("- a", "expected a mapping"),
         ("name: x\ncolors: {primary: nocolour}", "'nocolour' is not a colour"),
         ("name: x\ncolors: {primary: 12}", "12 is not a colour"),
@@ -137,7 +137,7 @@ async def test_broken_files_are_one_toast(cockpit) -> None:
 async def test_an_unknown_theme_falls_back(cockpit) -> None:
     async with cockpit(theme="nothing") as ui:
         assert ui.app.theme == "dark"
-        assert "no theme 'nothing'" in ui.toasts()[0]
+        assert "unknown theme 'nothing'" in ui.toasts()[0]
 
 
 async def test_every_theme_can_be_switched_to(cockpit) -> None:

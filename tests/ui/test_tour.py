@@ -47,12 +47,12 @@ async def test_a_boot_that_stops_is_in_sight_and_the_line_says_what_to_press(coc
             operations=(replace(world.operations[1], state=OperationState.FAILED, nodes=failed),),
             failed=(FailedOperation(1, "boot", "boot installer", NOW + 1, failed),),
         )
-        await ui.settle(lambda: "F boot it again" in _line(ui))
+        await ui.settle(lambda: "F retry (its" in _line(ui))
         assert "< the rack a minute ago" in _line(ui)
         assert ui.main.view.detail.tab == "status"
         assert not any("node08: stopped at" in toast for toast in ui.toasts()), "it is explained below the list"
         await ui.press("F")
-        await ui.settle(lambda: "Try operation 1" in ui.text())
+        await ui.settle(lambda: "Retry operation 1" in ui.text())
 
 
 async def test_without_a_fresh_simulated_rack_nothing_is_ordered(cockpit) -> None:
@@ -80,9 +80,9 @@ async def test_the_bottom_line_alone_leads_through_install_drain_and_rollback(
                     await ui.press("enter")
 
             with printing():
-                await follow("boot it again")
+                await follow("retry (its")
                 await follow("install NixOS")
-                await ui.settle(lambda: "The install runs" in _line(ui))
+                await ui.settle(lambda: "Installing." in _line(ui))
                 assert ui.context.current == nodes[-1]
                 await follow("drain it:")
                 await follow("undrain it")

@@ -76,7 +76,7 @@ async def test_every_view_shows_the_moment_and_what_was_known(cockpit, world) ->
 async def test_minutes_and_events_are_stepped_and_the_present_is_the_end(cockpit, world) -> None:
     async with cockpit(world) as ui:
         await ui.press(">")
-        assert any("this is now" in toast for toast in ui.toasts())
+        assert any("this is the present" in toast for toast in ui.toasts())
         await ui.press("<", "<")
         await at(ui, "22:11:20")
         await ui.press("<")
@@ -127,21 +127,21 @@ async def test_nothing_acts_in_the_past(cockpit, world) -> None:
         asked = len(ui.world.asked)
         for action in ACTIONS:
             if action.acts:
-                assert "of the past; :now goes back" in ui.context.disabled(action)
+                assert "viewing the past" in ui.context.disabled(action)
         await ui.press("P", "B", "D")
         assert ui.app.screen is ui.main
-        assert sum("of the past" in each.text for each in ui.context.notices) == 3
+        assert sum("viewing the past" in each.text for each in ui.context.notices) == 3
         await ui.press("ctrl+r")
         await ui.press("2", "i")
-        await ui.settle(lambda: sum("of the past" in each.text for each in ui.context.notices) >= 4)
+        await ui.settle(lambda: sum("viewing the past" in each.text for each in ui.context.notices) >= 4)
         await go(ui, "power on node01")
-        assert "of the past" in ui.text()
+        assert "viewing the past" in ui.text()
         await ui.press("escape")
         allowed = (wire.AskPast, wire.AskTimelineAt, wire.ConsoleAt, wire.ConsoleClose, wire.ListEvents, wire.Here)
         allowed += (wire.ListLogs, wire.FollowLogs)
         assert {type(body) for body in ui.world.asked[asked:]} <= set(allowed)
         for body in (wire.StopEngine(), wire.Reload(), wire.ConsoleWrite("node01", b"x"), wire.ActivateImage("v")):
-            with pytest.raises(EngineError, match="of the past"):
+            with pytest.raises(EngineError, match="viewing the past"):
                 await ui.context.link.ask(body)
 
 
@@ -178,7 +178,7 @@ async def test_what_cannot_be_told_is_said_and_the_screen_stays(cockpit, world) 
         await ui.press("escape")
         world.answers[wire.AskPast] = lambda _, body: past(world, body.at, silent=NOW - 5000)
         await go(ui, "at -1h")
-        await ui.settle(lambda: "no engine ran; known until 20:50:00" in ui.text())
+        await ui.settle(lambda: "engine was off; data until 20:50:00" in ui.text())
 
 
 async def test_a_broken_connection_leaves_the_moment_where_it_is(cockpit, world) -> None:

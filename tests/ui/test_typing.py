@@ -189,7 +189,7 @@ async def test_after_somebody_took_over_esc_reads_on_and_i_takes_it_back(cockpit
         await ui.press("t")
         assert "2 tiles" in ui.text(), "keys are keys of the view again"
         await choose(ui, hands, "i")
-        assert "bert[/] (pts/4) has write access. Esc: go on reading, i: take over" in await box(ui)
+        assert "bert[/] (pts/4) has write access. Esc: keep watching, i: take over" in await box(ui)
         await choose(ui, hands, "i")
         await ui.settle(lambda: ui.main.view.tile.console.writing)
         assert ui.world.of(wire.ConsolePen)[-1] == wire.ConsolePen("node01", take=True, steal=True)
@@ -232,7 +232,7 @@ async def test_a_click_on_another_tile_is_no_order_either(cockpit, hands: Hands)
         hands.rest()
         await ui.settle(lambda: ui.main.view.tile.console.writing)
         await ui.pilot.click(ui.main.view.tiles[1].console)
-        assert "You left node01 for node03. Esc: go on reading, i: type here" in await box(ui)
+        assert "You left node01 for node03. Esc: keep watching, i: type here" in await box(ui)
         await ui.type("Pry")
         assert ui.dialog is ui.main
         await choose(ui, hands, "i")
@@ -278,7 +278,7 @@ async def test_what_comes_in_one_go_with_i_is_dropped_and_that_is_said(cockpit, 
         hands.rest()
         await ui.settle(lambda: ui.main.view.tile.console.writing)
         (toast,) = ui.toasts()
-        assert toast == "Dropped what came right after i: 16 characters. You can type on node01 now."
+        assert toast == "Dropped the input right after i: 16 characters. You can type on node01 now."
         await ui.type("ls")
         await ui.settle(lambda: sent(ui.world) == b"ls")
 
@@ -338,7 +338,7 @@ async def write_all(ui: Cockpit, hands: Hands) -> None:
     ui.main.view.mark(("node01", "node02", "node03", "node04"))
     await ui.press("2", "a")
     await ui.settle(lambda: ui.dialog is not before)
-    assert "Every key goes to all 4 machines" in ui.text()
+    assert "Every key will go to all 4 machines" in ui.text()
     await ui.press("y")
     hands.rest()
     await ui.settle(lambda: "TYPING ON node[01-04]" in ui.text())
@@ -363,7 +363,7 @@ async def test_one_lost_console_ends_it_for_all(cockpit, hands: Hands, monkeypat
     async with cockpit() as ui:
         await write_all(ui, hands)
         taken(ui.world, "node03")
-        await ui.settle(lambda: "Esc: go on reading" in ui.text())
+        await ui.settle(lambda: "Esc: keep watching" in ui.text())
         assert ui.main.view.writer._stopped.stop.why.startswith("node03: bert")
         await ui.type("Perl by")
         assert not ui.world.of(wire.ConsoleWrite)

@@ -53,7 +53,7 @@ async def test_the_starter_is_written_once_and_can_be_used() -> None:
     async with app.run_test(size=(120, 40)) as pilot:
         await pilot.press("w")
         await pilot.pause()
-        assert f"A first inventory was written to {path}" in text(pilot)
+        assert f"A starter inventory was written to {path}" in text(pilot)
         assert [action.id for action in screen(app)._actions()] == [
             "start.sim",
             "start.again",
@@ -69,7 +69,7 @@ async def test_the_starter_is_written_once_and_can_be_used() -> None:
     async with app.run_test(size=(120, 40)) as pilot:
         await pilot.press("w")
         await pilot.pause()
-        assert "It cannot be written" in text(pilot)
+        assert "Could not write" in text(pilot)
     assert path.read_text() == "mine"
 
 

@@ -286,7 +286,8 @@ async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError)
     not begun has left nothing to undo. And a node that a person left at its passphrase prompt cannot be reached."""
     if error.id == DISK_LOCKED:
         work.update(after="not known")
-        return LeftOutError(error.id, f"{error.message} Once unlocked, it runs the new system until its next boot")
+        text = f"{error.message} Once unlocked, it runs the new system until its next boot"
+        return LeftOutError(error.id, text, remedy=error.remedy)
     if error.id == NOT_BEGUN:
         return await _leave_unchanged(work, change, error)
     if error.id != "refused":

@@ -49,7 +49,7 @@ def parse_key(key: str) -> tuple[str, str]:
 def section_lines(context: Context) -> list[list[TextLine]]:
     """Return the sections from top to bottom. Each has a heading and lines, at least one of them selectable."""
     if context.store.past is not None:
-        text = "services, their logs, images, drift and unknown machines are not stored for the past"
+        text = "services, their logs, images, drift and unknown machines have no history"
         return [[text_line((" PXE services", "bold")), _nothing("past", text)]]
     return [_services(context), _images(context), _drift(context), _unknown(context)]
 
@@ -92,7 +92,7 @@ def _without_image(context: Context) -> list[str]:
 
 def _heading(context: Context, title: str, kind: type[Look], at: float | None, *more: Part) -> TextLine:
     problem = context.store.pxe.problems.get(kind, "")
-    when = f"  checked {units.ago(context.clock() - at)}" if at else "" if problem else "  looking ..."
+    when = f"  checked {units.ago(context.clock() - at)}" if at else "" if problem else "  checking ..."
     trouble: Part = (f"  {context.glyphs['error']} {problem}", "role-error") if problem else ("", "")
     return text_line((f" {title}", "bold"), *more, (when, "role-muted"), trouble)
 
@@ -105,7 +105,7 @@ def _services(context: Context) -> list[TextLine]:
     told = context.store.pxe.services
     lines = [_heading(context, "Services", wire.AskPxeServices, told.at if told is not None else None)]
     if told is None:
-        lines.append(_nothing("services", "not known yet"))
+        lines.append(_nothing("services", "not checked yet"))
     for service in told.services if told is not None else ():
         head: list[Part] = [("   ", ""), state_part(context.glyphs, service.state)]
         head += [(f"{service.name:<12} ", "bold"), (f"{service.software:<10} ", "role-muted")]
@@ -113,19 +113,19 @@ def _services(context: Context) -> list[TextLine]:
         if service.fix and service.state is not CheckState.OK:
             lines.append(text_line(("      fix ", "role-muted"), (service.fix, "role-busy")))
     if told is not None and not told.services:
-        lines.append(_nothing("services", "the inventory names no PXE server (pxe.server)"))
-    lines.append(text_line((" Logs of the services", "bold")))
+        lines.append(_nothing("services", "the inventory has no PXE server (pxe.server)"))
+    lines.append(text_line((" Service logs", "bold")))
     for name, source in sorted(context.store.sources.items()):
         lines.append(text_line(("   ", ""), *source_parts(context, source), key=key_of(SOURCE, name)))
     if not context.store.sources:
-        lines.append(_nothing("logs", "none: the inventory names no `logs:`"))
+        lines.append(_nothing("logs", "none: the inventory has no `logs:`"))
     return lines
 
 
 def _images(context: Context) -> list[TextLine]:
     told = context.store.pxe.images
     if told is None:
-        return [_heading(context, "Images", wire.AskImages, None), _nothing("images", "not known yet")]
+        return [_heading(context, "Images", wire.AskImages, None), _nothing("images", "not checked yet")]
     lines = [_heading(context, "Images", wire.AskImages, told.at, (f"  {told.root}", "role-muted"))]
     if missed := _without_image(context):
         lines.append(
@@ -144,7 +144,7 @@ def _images(context: Context) -> list[TextLine]:
         glyph, role = _OK[check.ok]
         lines.append(text_line((f"   {context.glyphs[glyph]} {check.name}: ", role), (check.message, "")))
     if told.unknown and told.versions:
-        lines.append(text_line(("   not known what they booted last: ", "role-muted"), (fold(told.unknown), "")))
+        lines.append(text_line(("   last booted image unknown: ", "role-muted"), (fold(told.unknown), "")))
     return lines
 
 
@@ -178,7 +178,7 @@ def _drift(context: Context) -> list[TextLine]:
     if told is not None and not told.directory and not told.problem:  # the built-in servers have none
         return []
     if told is None:
-        return [_heading(context, title, wire.AskDrift, None), _nothing("drift", "not known yet")]
+        return [_heading(context, title, wire.AskDrift, None), _nothing("drift", "not checked yet")]
     lines = [_heading(context, title, wire.AskDrift, told.at, (f"  {told.directory}", "role-muted"))]
     if told.problem:
         return [*lines, _nothing("drift", f"{context.glyphs['unknown']} {told.problem}", "role-unknown")]
@@ -197,7 +197,7 @@ def _drift(context: Context) -> list[TextLine]:
         lines.append(text_line((f"   and {hidden} more", "role-muted")))
     same = told.counts.get(wire.DriftState.SAME, 0)
     with_images = ", the boot script with the active images" if told.images else ""
-    text = f"{context.glyphs['ok']} {same} {'file' if same == 1 else 'files'} as rendered now{with_images}"
+    text = f"{context.glyphs['ok']} {same} {'file' if same == 1 else 'files'} up to date{with_images}"
     lines.append(_nothing("drift", text, "role-ok" if same else "role-muted"))
     return lines
 
@@ -225,25 +225,25 @@ def version_lines(context: Context, version: wire.ImageVersion) -> list[TextLine
     """Return all details of a version: state, nodes that boot it, files, checks, commands."""
     now, side = context.clock(), context.store.pxe
     glyph, role = _IMAGE[version.state]
-    seen = f", read {units.age(now - version.verified)} ago" if version.verified else ", by sizes; v reads it"
+    seen = f", read {units.age(now - version.verified)} ago" if version.verified else ", sizes only; v verifies it"
     words = version_words(version, now)
     facts: list[tuple[str, list[Part]]] = [
         ("state", [(f"{context.glyphs[glyph]} {version.state}", role), (seen, "role-muted")]),
         ("", [(version.reason, role)]),
         ("profile", [(version.profile, "bold"), (", machines boot it now" if version.active else ", not active", "")]),
-        ("booted by", [(words.nodes or "no node that is known", "")]),
-        ("deployed", [(f"{units.age(now - version.deployed)} ago" if version.deployed else "not known", "")]),
-        ("built", [(f"{units.age(now - version.built)} ago" if version.built else "not known", "")]),
+        ("booted by", [(words.nodes or "no known node", "")]),
+        ("deployed", [(f"{units.age(now - version.deployed)} ago" if version.deployed else "unknown", "")]),
+        ("built", [(f"{units.age(now - version.built)} ago" if version.built else "unknown", "")]),
         ("revision", [(words.revision, "")]),
-        ("kernel", [(version.architecture or "not known", "")]),
-        ("init", [(version.init or "not known", "")]),
+        ("kernel", [(version.architecture or "unknown", "")]),
+        ("init", [(version.init or "unknown", "")]),
     ]
     lines = [text_line((f" {word:<10} ", "role-muted"), *parts) for word, parts in facts if parts[0][0]]
     lines.append(text_line((" manifest", "bold")))
     for file in version.files:
         lines.append(text_line((f"   {file.name:<14} {units.size(file.size):>8}  ", ""), (file.sha256, "role-muted")))
     if not version.files:
-        lines.append(text_line(("   none that can be read", "role-error")))
+        lines.append(text_line(("   missing or unreadable", "role-error")))
     verified = side.verified.get(version.name)
     if verified is not None and version.verified:
         lines.append(text_line((" checks", "bold")))
@@ -273,5 +273,5 @@ def diff_lines(context: Context, diff: wire.DriftDiff) -> list[TextLine]:
     if diff.more:
         lines.append(text_line((f" and {diff.more} more lines: {context.cli('render', '--diff')}", "role-muted")))
     if not diff.lines and not diff.file.reason:
-        lines.append(text_line((" there is no difference any more", "role-ok")))
+        lines.append(text_line((" the file no longer differs", "role-ok")))
     return lines

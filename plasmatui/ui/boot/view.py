@@ -201,7 +201,7 @@ class BootView(View):
         try:
             pattern = re.compile(text, re.IGNORECASE) if text else None
         except re.error as error:
-            return f"no regular expression: {error}"
+            return f"invalid regular expression: {error}"
         self._filter, self._pattern = text, pattern
         self._redraw()
         self.refresh_bars()
@@ -221,7 +221,7 @@ class BootView(View):
         kind, name = self._chosen
         version = self.context.store.pxe.version(name) if kind == IMAGE else None
         if version is None:
-            self.tell("choose a version of an image first: tab, then down", "warning")
+            self.tell("select an image version first: tab, then down", "warning")
         return version
 
     # Actions that look
@@ -258,14 +258,14 @@ class BootView(View):
         elif kind == SOURCE and name in store.sources:
             self.request(LogsRequested((store.sources[name].kind,)))
         elif kind == CLIENT:
-            self.tell(f"{name} is enrolled with {self.context.keymap.first('boot.enrol')}")
+            self.tell(f"to enrol {name}, press {self.context.keymap.first('boot.enrol')}")
 
     def action_verify(self) -> None:
         version = self._version()
         if version is None:
             return
         if self.feed.reads:
-            self.tell("an image is being read; esc ends that", "warning")
+            self.tell("an image is being verified; esc cancels", "warning")
         else:
             self.feed.verify(version.name)
 
@@ -292,7 +292,7 @@ class BootView(View):
         if text:
             self.copy(text)
         else:
-            self.tell("nothing to copy: choose what is wrong, a version or a machine", "warning")
+            self.tell("nothing to copy: select a problem, a version or a machine", "warning")
 
     def action_checks(self) -> None:
         self.request(ViewRequested("checks", step=True))
@@ -337,9 +337,7 @@ class BootView(View):
             chosen = list(unknown)
         if not chosen:
             why = (
-                "choose one of the unknown machines first: tab, then down"
-                if unknown
-                else "no unknown machine has asked"
+                "select an unknown machine first: tab, then down" if unknown else "no unknown machine has asked to boot"
             )
             self.tell(why, "warning")
             return
@@ -360,7 +358,7 @@ class BootView(View):
         if version is None:
             return
         if version.active:
-            self.tell(f"machines of {version.profile} boot {version.name} already", "warning")
+            self.tell(f"{version.name} is already active for {version.profile}", "warning")
             return
         self._switch(version, wire.ActivateImage(version.name), self.context.cli("images", "activate", version.name))
 

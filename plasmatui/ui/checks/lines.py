@@ -26,7 +26,7 @@ def check_lines(context: Context, words: str = "") -> list[TextLine]:
         lines.append(text_line((f" {group}", "bold"), *_counted(checklist, checks)))
         for check in sorted(checks, key=lambda each: rank(checklist, each)):
             lines += _lines(context, check)
-    return lines or [text_line((f" no check has {words!r} in it", "role-muted"))]
+    return lines or [text_line((f" no check matches {words!r}", "role-muted"))]
 
 
 def progress_parts(context: Context) -> list[Part]:
@@ -62,7 +62,7 @@ def _lines(context: Context, check: Check) -> list[TextLine]:
         return [text_line((f"   {context.glyphs['busy']} waiting ", "role-busy"), name, (check.what, ""), key=check.id)]
     if seen is None:
         return [
-            text_line((f"   {context.glyphs['none']} not yet ", "role-muted"), name, (check.what, ""), key=check.id)
+            text_line((f"   {context.glyphs['none']} pending ", "role-muted"), name, (check.what, ""), key=check.id)
         ]
     old = f"  {units.age(context.clock() - seen.at)} ago" if seen.at < checklist.begin else ""
     return answer_lines(context.glyphs, seen.answer, old, key=check.id)

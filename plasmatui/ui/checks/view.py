@@ -92,7 +92,7 @@ class ChecksView(View):
 
     def action_run(self) -> None:
         if self._asking is not None and not self._asking.is_finished:
-            self.tell("the checks are running; esc cancels it")
+            self.tell("the checks are running; esc cancels them")
             return
         self.context.store.begin_checks()
         self._asking = self.spawn(self._ask(), "checklist")
@@ -100,7 +100,7 @@ class ChecksView(View):
     def action_copy_fix(self) -> None:
         seen = self.context.store.checklist.seen.get(self.pane.cursor)
         if seen is None or not seen.answer.fix:
-            self.tell("nothing to copy: choose a check that has a fix", "warning")
+            self.tell("nothing to copy: select a check that has a fix", "warning")
             return
         self.copy(seen.answer.fix)
 

@@ -128,28 +128,28 @@ def step_actions(scope: str) -> tuple[Action, ...]:
             confirm=2,
             dialog="RetryDialog",
             word="ops retry NUMBER",
-            help="Plans the command that helps now, for all selected nodes that need it. For work by hand, such "
-            "as a dead disk, it opens the steps of the repair.",
+            help="Plans the suggested command for all selected nodes that need it. For a manual repair, such as a "
+            "dead disk, it opens the instructions.",
         ),
         action(
             f"{scope}.cancel",
             "K",
-            "Cancel what runs on the node ...",
+            "Cancel the node's operation ...",
             "cancel",
             confirm=2,
             dialog="ConfirmDialog",
             word="ops cancel NUMBER",
-            help="The other nodes of its operation go on. Also cancels a plan that is being prepared.",
+            help="The operation continues on its other nodes. Also cancels a plan that is being prepared.",
         ),
         action(
             f"{scope}.silence",
             "S",
-            "Silence a known fault, or undo that ...",
+            "Silence or unsilence a known fault ...",
             "silence",
             confirm=2,
             role=Role.ADMIN,
             dialog="ConfirmDialog",
-            help="Writes the part's name into the node's ignore_sensors. The fault stays visible at the node.",
+            help="Adds the part to the node's ignore_sensors. The fault stays visible on the node.",
         ),
         action(
             f"{scope}.rescue",
@@ -159,7 +159,7 @@ def step_actions(scope: str) -> tuple[Action, ...]:
             confirm=2,
             dialog="ActDialog",
             word="boot SET",
-            help="Boots the installer, and wipes nothing. Once that runs, this shows the further steps.",
+            help="Boots the installer without wiping anything. Once it is running, this shows the next steps.",
         ),
         action(
             f"{scope}.ssh_command",
@@ -169,7 +169,7 @@ def step_actions(scope: str) -> tuple[Action, ...]:
             confirm=2,
             dialog="CommandDialog",
             word="ssh SET COMMAND",
-            help="Runs it over SSH, and shows equal answers once. Without marks, it takes the selected node.",
+            help="Runs it over SSH, and groups identical output. If no node is marked, it uses the selected one.",
         ),
         action(
             f"{scope}.sensors",
@@ -177,9 +177,9 @@ def step_actions(scope: str) -> tuple[Action, ...]:
             "Sensors",
             "query('sensors')",
             word="sensors SET",
-            help="Temperatures, fans and power supplies, as the BMC reads them now.",
+            help="The BMC's current readings of temperatures, fans and power supplies.",
         ),
-        action(f"{scope}.sel", "", "Event log of the BMC", "query('sel')", word="sel SET"),
+        action(f"{scope}.sel", "", "BMC event log", "query('sel')", word="sel SET"),
         action(f"{scope}.parts", "", "Hardware and serial numbers", "query('inventory')", word="inventory SET"),
     )
 
@@ -200,12 +200,12 @@ def mark_actions(scope: str) -> tuple[Action, ...]:
         action(
             f"{scope}.note",
             "M",
-            "Note about the node ...",
+            "Add a note to the node ...",
             "note",
             confirm=1,
             dialog="NoteDialog",
             word="note NODE TEXT",
-            help="Everybody sees it in the node's details. Changes no machine.",
+            help="Everyone can see it in the node's details. Changes no machine.",
         ),
     )
 

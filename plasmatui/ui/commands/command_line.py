@@ -88,7 +88,7 @@ class CommandLine:
             if words[:1] == ["ssh"] or not self._names_nodes(line[0]):
                 raise ValueError(
                     f"Nothing was run, because a second command begins at {shown(line[0], 20)!r}. "
-                    "Put a script of several lines in quotes."
+                    "Put a multi-line script in quotes."
                 )
             words += line
         return words
@@ -214,7 +214,7 @@ class CommandLine:
 
     def _replication(self, words: list[str]) -> None:
         if words:
-            raise ValueError(f"nothing more is expected after this word, found {words[0]!r}")
+            raise ValueError(f"this command takes no arguments, found {words[0]!r}")
         require(self._context, "health.replication")
         self._main.spawn(self._ask_replication(), "view health")
 
@@ -239,7 +239,7 @@ class CommandLine:
             view = self._main.view
             used = view.filter if isinstance(view, FilteringView) else nodes.filter
             if not used:
-                raise ValueError("no filter is in use. Press / to type one")
+                raise ValueError("no filter is active. Press / to type one")
             saved[name] = used.text
         elif name not in saved:
             raise ValueError(f"no filter {name!r}; saved: {', '.join(saved) or 'none'}")
@@ -253,9 +253,9 @@ class CommandLine:
         notification."""
         bell = self._main.bell
         bell.way = shlex.join(words) if len(words) > 1 else words[0] if words else bell.way
-        what = {"bell": "the terminal's bell", "desktop": "a notice of the desktop", "off": "nothing"}
+        what = {"bell": "the terminal's bell", "desktop": "a desktop notification", "off": "nothing"}
         way = what.get(bell.way, f"the command {bell.way}")
-        self._main.tell(f"When something long ends, or waits for you: {way}. Others: {', '.join(WAYS)}, COMMAND")
+        self._main.tell(f"When a long operation ends or needs you: {way}. Others: {', '.join(WAYS)}, COMMAND")
         bell.ring("This is how plasmatui reports that a long operation has ended.")
 
     def _zone(self, words: list[str]) -> None:
@@ -286,7 +286,7 @@ class CommandLine:
         except ValueError as error:
             raise ValueError(f"at: {error}") from None
         if at > store.clock():
-            raise ValueError("at: that time is in the future. Name a time in the past")
+            raise ValueError("at: that time is in the future. Enter a time in the past")
         self._main.travel.to(at)
 
     def _theme(self, words: list[str]) -> None:

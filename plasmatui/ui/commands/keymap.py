@@ -103,7 +103,7 @@ def load_keymap(path: Path | None = None) -> tuple[Keymap, list[str]]:
         # Read everything as plain strings, because `=` and `on` have a special meaning in YAML.
         wanted = read_plain(text.removeprefix("\ufeff"), texts=True)
     except PlainError as error:
-        return default_keymap(), [f"{path}:{error.line}:{error.column}: not YAML that can be read: {error}"]
+        return default_keymap(), [f"{path}:{error.line}:{error.column}: invalid YAML: {error}"]
     keys, problems = _overridden({} if wanted in (None, "") else wanted)
     return Keymap(keys), [f"{path}: {problem}" for problem in problems]
 
@@ -180,7 +180,7 @@ def check(keys: dict[str, tuple[str, ...]]) -> list[Fault]:
                 text = f"{action.id} acts on machines and may only have an upper-case letter, not {key!r}"
                 problems.append(Fault(text, (action.id,)))
             if not action.acts and is_capital(key) and key not in LOOKING_CAPITALS:
-                text = f"{action.id} only looks and may not have the upper-case letter {key!r}"
+                text = f"{action.id} is read-only and may not have the upper-case letter {key!r}"
                 problems.append(Fault(text, (action.id,)))
     return problems
 

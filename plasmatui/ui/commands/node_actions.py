@@ -146,7 +146,7 @@ class NodeActions:
             self._main.operations.plans.cancel(record, *(name for name in busy if work[name][0] is record))
         else:
             self._main.refused = monotonic()
-            self._main.tell(f"no operation works on {fold(targets) or 'this'}", "warning")
+            self._main.tell(f"no operation is running on {fold(targets) or 'this'}", "warning")
 
     def action_answer(self) -> None:
         """Open the question of the selected node, else of the first one that has one, else a plan that is ready."""

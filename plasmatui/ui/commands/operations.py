@@ -107,7 +107,7 @@ class OperationActions:
             self._refuse(record, "is not held")
         elif record.unknown:
             self._refuse(record, f"is held: {record.held}")
-        elif self._runs(record, "it cannot go on"):
+        elif self._runs(record, "it cannot continue"):
             self._confirm(release_dialog(self._main.context, record), wire.ReleaseOperation(record.number))
 
     def retry(self, record: OperationRecord, *, loaded: bool = False, only: tuple[str, ...] = ()) -> None:
@@ -118,7 +118,7 @@ class OperationActions:
         if not record.state.ended and not can_start_anew(record):
             self._refuse(record, "is still running. Retry when it ends.")
         elif found.failed + found.cancelled == 0:
-            self._refuse(record, "has no node that failed")
+            self._refuse(record, "has no failed nodes")
         elif isinstance(order := order_again(record), str):
             self._main.tell(order, "warning")
         elif record.partial and not loaded:
@@ -142,7 +142,7 @@ class OperationActions:
         if not record.state.ended:
             self._refuse(record, "is still running: cancel it first")
         elif back is None or not done:
-            self._refuse(record, "cannot be undone" if done else "has changed no node")
+            self._refuse(record, "cannot be undone" if done else "did not change any node")
         else:
             self._main.post_message(OrderRequested(back[0], done, back[1]))
 
@@ -160,7 +160,7 @@ class OperationActions:
         elif record.held and not record.state.ended:
             self.release(record)
         else:
-            self._refuse(record, f"asks nothing{f' about {name}' if name else ''}")
+            self._refuse(record, f"has no question{f' about {name}' if name else ''}")
 
     def _runs(self, record: OperationRecord, otherwise: str) -> bool:
         if record.state.ended:
@@ -216,12 +216,12 @@ class OperationActions:
                 held[(record.number, "", record.held)] = f"{text}  ({key}: release)"
             for node in record.nodes:
                 if asks(node):
-                    text = f"operation {record.number} waits for you: {node.question}"
+                    text = f"operation {record.number} needs an answer: {node.question}"
                     held[(record.number, node.node, node.question)] = f"{text}  ({key}: answer)"
         new = [text for place, text in held.items() if place not in self._held]
         self._held = set(held)
         if new:
-            more = [f"and {len(new) - TOLD} more wait"] if len(new) > TOLD else []
+            more = [f"and {len(new) - TOLD} more are waiting"] if len(new) > TOLD else []
             self._main.tell("\n".join([*new[:TOLD], *more]), "warning")
             self._bell.ring(new[0])
 

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from plasmatui.ui.screens.host import Host
 
 
-_NO_SYSTEM = {Condition.OFF: "the power is off", Condition.READY: "the installer runs"}
+_NO_SYSTEM = {Condition.OFF: "the power is off", Condition.READY: "the installer is running"}
 
 
 def needs(act: Act) -> str:
@@ -80,7 +80,7 @@ class Orders:
             else:
                 return ""
             reasons.setdefault(reason, []).append(name)
-        return "\n".join(f"No rollback of {fold(names)}: {reason}" for reason, names in reasons.items())
+        return "\n".join(f"Cannot roll back {fold(names)}: {reason}" for reason, names in reasons.items())
 
     def _pick_generation(self, targets: tuple[str, ...]) -> None:
         from plasmatui.ui.dialogs.generations import GenerationsDialog
@@ -111,8 +111,8 @@ class Orders:
         from plasmatui.ui.dialogs.base import ConfirmDialog
 
         lines = (
-            f"The console of {name} is closed and opened again.",
-            "If another client of the BMC holds it, that client's session is ended.",
+            f"The console of {name} will be closed and reopened.",
+            "If another BMC client is using it, that client will be disconnected.",
         )
 
         def answered(yes: bool | None) -> None:
@@ -123,14 +123,14 @@ class Orders:
 
     async def _reopen(self, name: str) -> None:
         await self._main.context.link.ask(wire.ConsoleReopen(name, takeover=True))
-        self._main.tell(f"{name}: the console is opened again")
+        self._main.tell(f"{name}: reopening the console")
 
     def ask_to_leave(self) -> None:
         """Ask before leaving the screen, and say what goes on without it."""
         from plasmatui.ui.dialogs.base import ConfirmDialog
 
         running = self._main.context.store.running
-        lines = ["The engine continues without the screen: it records consoles and finishes operations."]
+        lines = ["The engine will keep running, to record consoles and finish operations."]
         lines += [f"  operation {record.number}: {order_text(record)}, {record.state}" for record in running]
         again, stop = self._main.context.cli(), self._main.context.cli("engine", "stop")
         lines += ["", f"open it again:   {again}", f"stop the engine: {stop}"]
@@ -139,7 +139,7 @@ class Orders:
             if yes:
                 self._main.app.exit(0)
 
-        self._main.app.push_screen(ConfirmDialog("Leave the screen", lines, level=0), answered)
+        self._main.app.push_screen(ConfirmDialog("Quit plasmatui", lines, level=0), answered)
 
     # Starting
 

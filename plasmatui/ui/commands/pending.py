@@ -57,7 +57,7 @@ class PendingPlans:
     def answer(self) -> bool:
         """Open the dialog of a plan that is ready. Return False if there is none."""
         ready = [each for each in self._main.context.store.pending if each.end]
-        self._choose("Which plan do you want to look at?", self._entries(ready, self._open))
+        self._choose("Which plan do you want to review?", self._entries(ready, self._open))
         return bool(ready)
 
     def cancel(self, record: OperationRecord | None = None, *nodes: str) -> None:
@@ -74,7 +74,7 @@ class PendingPlans:
     def _entries(
         plans: list[wire.PendingPlan], act: Callable[[wire.PendingPlan], None]
     ) -> list[tuple[str, Callable[[], None]]]:
-        return [(f"the plan of {each.by}: {report.title(each)}", partial(act, each)) for each in plans]
+        return [(f"{each.by}'s plan: {report.title(each)}", partial(act, each)) for each in plans]
 
     def _choose(self, question: str, entries: list[tuple[str, Callable[[], None]]]) -> None:
         from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
@@ -97,7 +97,7 @@ class PendingPlans:
                 self._drop(pending)
 
         lines = (
-            f"Cancel the plan of {pending.by}: {report.title(pending)}.",
+            f"Cancel {pending.by}'s plan: {report.title(pending)}.",
             "No machine has been changed. What nix has built stays in its store.",
         )
         self._main.app.push_screen(ConfirmDialog("Cancel the plan", lines, yes="cancel it", no="keep it"), answered)

@@ -42,7 +42,7 @@ def require(context: Context, action_id: str) -> None:
 
 def nodes_view(main: Parts) -> NodesView:
     if main.nodes_view is None:
-        raise ValueError(f"the view of the nodes crashed; {main.context.keymap.first('global.nodes')} opens it")
+        raise ValueError(f"the Nodes view crashed; {main.context.keymap.first('global.nodes')} opens it")
     return main.nodes_view
 
 

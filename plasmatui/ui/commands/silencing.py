@@ -58,9 +58,11 @@ class Silencer:
 
         preview = await self._ask(request)
         if request.add:
-            effect = "This stays visible at the node. It no longer counts as a problem, even if it gets worse."
+            effect = (
+                "The fault will stay visible on the node. It will no longer count as a problem, even if it gets worse."
+            )
         else:
-            effect = "From now on, a fault there counts as a problem again."
+            effect = "A fault in this part will count as a problem again."
         lines = [text_line((self._state_of(name), "bold")) for name in request.add + request.remove]
         lines += [text_line((effect, "")), text_line(), *diff_lines(preview.diff)]
         yes = "silence it" if request.add else "stop silencing"

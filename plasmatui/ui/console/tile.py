@@ -96,7 +96,7 @@ class Tile:
                 lines.append(line)
                 rows += len(line) // console.vt.cols + 1
                 if rows >= MOST_ROWS:
-                    work.tell(console, "There are too many hits to show the oldest. Narrow the search.", "warning")
+                    work.tell(console, "There are too many matches to show the oldest. Narrow the search.", "warning")
                     break
             console.show_older(lines[::-1])
         finally:

@@ -41,7 +41,7 @@ class Stop:
     node: str
     why: str
     again: str = "type again"
-    read: str = "go on reading"
+    read: str = "keep watching"
     steal: bool = False
     asked: bool = False
 

@@ -254,7 +254,7 @@ class ConsolesView(View):
                 (" next page", "role-muted"),
             ]
         if self._chosen() and len(names) < len(self.context.store.nodes) and not self.tile.console.writing:
-            which = "  chosen nodes only" if self._picked else "  marked nodes only"
+            which = "  selected nodes only" if self._picked else "  marked nodes only"
             parts += [(which, "role-mark"), ("  esc", "bold role-busy"), (" all", "")]
         if self.tile.pattern:
             parts.append((f"  /{self.tile.pattern}", "role-busy"))
@@ -310,7 +310,7 @@ class ConsolesView(View):
 
     def action_pan(self, direction: int) -> None:
         if not self.tile.console.pan(direction):
-            self.tell("nothing is out of sight: long lines are wrapped")
+            self.tell("nothing to pan to: long lines are wrapped")
 
     def action_page(self, step: int) -> None:
         names, size = self.names(), self.size_now
@@ -333,14 +333,14 @@ class ConsolesView(View):
 
     def action_hit(self, step: int) -> None:
         if not self.tile.console.search_next(step):
-            self.tell("nothing to search for; / begins a search", "warning")
+            self.tell("nothing to search for; / starts a search", "warning")
         self.refresh_bars()
 
     def action_copy(self) -> None:
         from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
 
         console = self.tile.console
-        texts = {"the lines in sight": console.visible_text().strip("\n"), "all lines": console.all_text().lstrip("\n")}
+        texts = {"the visible lines": console.visible_text().strip("\n"), "all lines": console.all_text().lstrip("\n")}
         items = [MenuItem(key, key, f"{len(text.splitlines())} lines") for key, text in texts.items()]
 
         def chosen(key: str | None) -> None:

@@ -134,7 +134,7 @@ class Writer:
 
         states = [self._view.context.store.state(node) for node in nodes]
         lines = [f"{state.name:<16} power {state.power.value}  {console_text(state)}" for state in states]
-        lines += ["", f"Every key goes to all {len(nodes)} machines. If one console closes, typing stops on all."]
+        lines += ["", f"Every key will go to all {len(nodes)} machines. If one console closes, typing stops on all."]
         self._view.app.push_screen(ConfirmDialog(f"Type on {len(nodes)} consoles", lines, level=2), answered)
 
     def _may(self, node: str) -> bool:
@@ -165,7 +165,7 @@ class Writer:
         def paused() -> None:
             if dropped:
                 then = f"Press i to type on {nodes[0]}." if in_text else f"You can type on {fold(nodes)} now."
-                self._view.tell(f"Dropped what came right after i: {characters(dropped)}. {then}", "warning")
+                self._view.tell(f"Dropped the input right after i: {characters(dropped)}. {then}", "warning")
             if dropped and in_text:
                 self._app.grab = None
             else:
@@ -266,7 +266,7 @@ class Writer:
                 return stop
             if stop is not None:
                 why = stop.why if node in stop.why else f"{node}: {stop.why}"
-                return replace(stop, why=f"{why} Nothing more goes to any of them.", again="", steal=False)
+                return replace(stop, why=f"{why} Typing has stopped on all consoles.", again="", steal=False)
         return None
 
     def _obstacle_at(self, tile: Tile, node: str) -> Stop | None:
@@ -405,7 +405,7 @@ class Writer:
         except EngineError as error:  # typing goes on if the line has no break
             self._view.tell(error.problem.message, "error")
         else:
-            self._view.tell(f"{fold(nodes)}: a break was sent")
+            self._view.tell(f"{fold(nodes)}: break sent")
 
     def _paste(self, pasted: bytes) -> None:
         """Ask before sending a line end. Terminals paste it as CR, LF or both."""
@@ -426,7 +426,7 @@ class Writer:
         lines, names = data.splitlines(), fold(node for _, node in self._all)
         count = "1 line" if len(lines) == 1 else f"{len(lines)} lines"
         question = (
-            f"{names} will get {count}, {len(data)} bytes. A shell runs every line at once.",
+            f"{names} will get {count}, {len(data)} bytes. A shell will run each line immediately.",
             "",
             *(clean_line(decode(line)) for line in lines[:8]),
         )

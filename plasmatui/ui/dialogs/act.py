@@ -35,7 +35,7 @@ from plasmatui.ui.screens.messages import CommandRequested
 if TYPE_CHECKING:
     from plasmatui.ui.dialogs.command_field import CommandField
 
-EDITING = "Type or paste the command. Enter begins a new line, and tab shows the plan."
+EDITING = "Type or paste the command. Enter starts a new line, and tab shows the plan."
 
 TYPE = ":"
 """Key that continues in the `:` line, for options whose values are typed."""
@@ -53,7 +53,7 @@ class Variant:
 
 
 _REBOOT: Final = Variant(
-    "b", "reboot", RebootOrder, note="Move its work away, run your command if any, restart it, and check it."
+    "b", "reboot", RebootOrder, note="Drain it, run your command if any, reboot it, and check its health."
 )
 _OF_MEMBERS: Final = (Variant("r", "drain and reinstall", ReprovisionOrder), Variant("x", "replace", ReplaceOrder))
 _SETUP: Final = Variant(
@@ -64,11 +64,11 @@ _SETUP: Final = Variant(
     "This only sets the boot device. Then restart the machine, and open its console.",
 )
 _POWER_NOTES: Final = {
-    PowerAction.ON: "Switch it on.",
-    PowerAction.OFF: "Cut the power at once.",
+    PowerAction.ON: "Power it on.",
+    PowerAction.OFF: "Cut the power immediately.",
     PowerAction.SOFT: "Ask the system to shut down.",
     PowerAction.CYCLE: "Cut the power and restore it.",
-    PowerAction.RESET: "Restart it at once, without a shutdown.",
+    PowerAction.RESET: "Reset it immediately, without a shutdown.",
 }
 
 

@@ -50,4 +50,4 @@ class ClustersDialog(KeyDialog):
                     key=each.inventory,
                 )
             )
-        return lines or [text_line(("no engine runs", "role-muted"))]
+        return lines or [text_line(("no engine is running", "role-muted"))]

@@ -56,14 +56,14 @@ class CommandDialog(Dialog[None]):
 
     def on_mount(self) -> None:
         self.set_focus(self.output)
-        self._show_state("It runs, and gets what you type.", "role-busy", "interrupt")
+        self._show_state("Running. Your keys go to the command.", "role-busy", "interrupt")
         spawn(self, self._run(), "command")
 
     async def _run(self) -> None:
         try:
             status = await self._child.run(self.output.vt.cols, self.output.vt.rows)
         except OSError as error:
-            failure = f"It cannot be started: {error.strerror or error}."
+            failure = f"Could not start the command: {error.strerror or error}."
         else:
             failure = _failure(status)
         self.has_ended = True
@@ -122,11 +122,11 @@ class CommandDialog(Dialog[None]):
         else:
             self._interrupted = True
             self._child.interrupt()
-            self._show_state("It was asked to stop.", "role-warning", "end it and close")
+            self._show_state("Interrupt sent.", "role-warning", "kill it and close")
         return True
 
 
 def _failure(status: int) -> str:
     if status < 0:
-        return f"Signal {-status} has ended it."
-    return f"It has ended with exit code {status}." if status else ""
+        return f"Killed by signal {-status}."
+    return f"Finished with exit code {status}." if status else ""

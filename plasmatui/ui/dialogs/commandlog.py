@@ -28,7 +28,7 @@ class CommandLogDialog(KeyDialog):
     INPUT_KEYS: ClassVar[frozenset[str]] = frozenset(("escape", "up", "down", "pageup", "pagedown"))
 
     def __init__(self, narrowed: str = "") -> None:
-        super().__init__("Command log   type to narrow it, esc: close")
+        super().__init__("Command log   type to filter, esc: close")
         self.pane = LinesPane(id="list", wrap=True, follow=True)
         self._search = Input(narrowed, placeholder="words, node[01-03], @worker, op:12", id="search",
                              select_on_focus=False)  # fmt: skip
@@ -47,7 +47,7 @@ class CommandLogDialog(KeyDialog):
         found = [line for line in self.context.store.audit if all(test(line) for test in tests)]
         if found:
             return audit_lines(self.context.glyphs, self.context.clock(), found)
-        return [text_line(("Nothing passes this filter" if tests else "No commands yet", "role-muted"))]
+        return [text_line(("Nothing matches this filter" if tests else "No commands yet", "role-muted"))]
 
 
 def test_of(word: str, store: Store) -> Test:

@@ -46,8 +46,8 @@ class EnrolDialog(Confirm[wire.EnrolNode]):
 
     def _invite(self) -> None:
         self._shown = None
-        text = "Name a node that gets this MAC, or a new one. A new one needs a profile, or the fetched installer."
-        self.question((text_line((text, "role-muted")),), 1, missing="Enter shows the change of the inventory file.")
+        text = "Name an existing or new node for this MAC. A new one needs a profile, or the fetched installer."
+        self.question((text_line((text, "role-muted")),), 1, missing="Enter shows the change to the inventory file.")
 
     def _request(self, apply: bool) -> wire.EnrolNode:
         values = {field: self._fields[field].value.strip() for field, _ in FIELDS}
@@ -65,12 +65,12 @@ class EnrolDialog(Confirm[wire.EnrolNode]):
 
     async def _ask(self, request: wire.EnrolNode) -> None:
         if not request.name:
-            self.question((text_line(("a name is needed", "role-error")),), 1, blocked="a name is needed")
+            self.question((text_line(("a name is required", "role-error")),), 1, blocked="a name is required")
             return
         try:
             reply = await self.context.link.ask(request)
         except EngineError as error:
-            self.question((text_line((error.problem.message, "role-error")),), 1, blocked="the engine refuses it")
+            self.question((text_line((error.problem.message, "role-error")),), 1, blocked="the engine rejected it")
             return
         except EngineUnreachableError as error:
             self.question((text_line((str(error), "role-error")),), 1, blocked="the engine is not connected")

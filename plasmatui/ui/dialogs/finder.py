@@ -47,7 +47,7 @@ class LegendDialog(ListDialog[None]):
     FITS = True
 
     def __init__(self) -> None:
-        super().__init__("Legend of signs   esc: close")
+        super().__init__("Legend of symbols   esc: close")
 
     def on_mount(self) -> None:
         self.show_lines()
@@ -178,4 +178,4 @@ class FinderDialog(Dialog[Action]):
         if action is not None and action.call:
             self.dismiss(action)
         elif action is not None:
-            self.say("this one works only by its key")
+            self.say("this action can only be run with its key")

@@ -48,7 +48,7 @@ OVERRIDE = "v"
 
 PLANNING = "Asking the engine for the plan ..."
 
-ANSWERED = "Somebody else has confirmed or cancelled this plan. Nothing was started from here."
+ANSWERED = "Someone else has confirmed or cancelled this plan. Nothing was started from here."
 
 PATIENCE = 2.0
 """Seconds after which the dialog shows how long the plan takes."""
@@ -148,7 +148,7 @@ class OrderDialog(Confirm[Outcome]):
         took = monotonic() - self._asked_at
         if took >= PATIENCE or self._waits_for:
             self.verdict.say([(f"{self._waits_for or PLANNING} {units.age(took)}", "bold role-busy")])
-            self.more.say([], [(f" {BACKGROUND}", "bold role-busy"), (" go on in the background ", "")])
+            self.more.say([], [(f" {BACKGROUND}", "bold role-busy"), (" continue in the background ", "")])
 
     @property
     def _is_planning(self) -> bool:
@@ -354,7 +354,7 @@ class OrderDialog(Confirm[Outcome]):
             self.plan = self.seen(plan)
             self._show_plan(self.plan)
         if monotonic() - self._asked_at >= LONG:
-            text = f"The plan of {order_words(order)} {fold(self.targets)} waits for you."
+            text = f"The plan for {order_words(order)} {fold(self.targets)} is ready to review."
             self.app.screen_stack[0].post_message(BellRequested(text))
 
     async def ask_plan(self, order: Order) -> Plan:
@@ -391,17 +391,17 @@ class OrderDialog(Confirm[Outcome]):
             self.question(lines, plan.confirm, blocked=f"{way}{plan.locked}")
         elif plan.refused and not self._override and not self._overriding:
             way = f" ({OVERRIDE}: override)" if cluster and self.context.role is Role.ADMIN else ""
-            guard = f"guard of {', '.join(workloads)}" if workloads else "quorum guard"
+            guard = f"{' and '.join(workloads)} check" if workloads else "quorum guard"
             self.question(lines, plan.confirm, blocked=f"The {guard} refuses{way}: {refusal_sentence(plan)}")
         elif plan.refused and not self._override and workloads:
             self.question(lines, 3, phrase=" ".join(workloads))
             self.verdict.say(
-                [("this overrides only the guard that you name. That service's work may stop", "bold role-error")]
+                [("this skips only the check that you name. The work it protects may stop", "bold role-error")]
             )
         elif plan.refused and not self._override:
             self.question(lines, 3, phrase=cluster)
             self.verdict.say(
-                [("typing the cluster's name overrides the guard. The cluster may stop", "bold role-error")]
+                [("typing the cluster's name overrides the guard. The cluster may go down", "bold role-error")]
             )
         else:
             verb = "retry" if plan.order is None else order_words(plan.order)
@@ -471,7 +471,7 @@ class OrderDialog(Confirm[Outcome]):
         for names, first in (alike or {(node.node,): node for node in plan.nodes if not node.skipped}).items():
             lines += [text_line((f"On {'each of ' * (len(names) > 1)}{fold(names)}:", "bold")), *report.steps(first)]
         if alike:
-            lines.append(text_line((f"    Commands are those of {next(iter(alike.values())).node}.", "role-muted"),
+            lines.append(text_line((f"    Commands are shown for {next(iter(alike.values())).node}.", "role-muted"),
                                    (f"  {EVERY}", "bold role-busy"), (" shows all", "")))  # fmt: skip
         return [*lines, *report.inventory_changes(plan), text_line(("", "")), text_line(*self._same_as(plan.cli))]
 

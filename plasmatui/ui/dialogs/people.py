@@ -28,7 +28,7 @@ class WhoDialog(KeyDialog):
         store, now = self.context.store, self.context.clock()
         own = store.welcome.client if store.welcome is not None else 0
         rows: list[list[Part]] = [
-            [(title, "role-muted") for title in ("USER", "ROLE", "CLIENT", "FROM", "SINCE", "LOOKS AT", "")]
+            [(title, "role-muted") for title in ("USER", "ROLE", "CLIENT", "FROM", "SINCE", "VIEWING", "")]
         ]
         rows += [
             [
@@ -37,7 +37,7 @@ class WhoDialog(KeyDialog):
                 (f"{client.kind} {client.terminal}", ""),
                 (client.address or "-", "role-muted"),
                 (units.age(now - client.since), "role-muted"),
-                (clean_line(client.place or ("looks only" if client.read_only else "-"), 64), ""),
+                (clean_line(client.place or ("read-only" if client.read_only else "-"), 64), ""),
                 ("this screen" if client.client == own else "", "role-ok"),
             ]
             for client in store.clients
@@ -84,8 +84,8 @@ class NoteDialog(TextDialog):
     """Asks for a note about a machine. All users can read it."""
 
     def __init__(self, name: str, notes: Sequence[TextLine]) -> None:
-        head = text_line((f"Everybody sees it in the details of {name}, with your name.", ""))
-        super().__init__(f"Note about {name}", [head, *notes], "what the others should know")
+        head = text_line((f"Everyone will see it in the details of {name}, with your name.", ""))
+        super().__init__(f"Note about {name}", [head, *notes], "what others should know")
 
 
 class LockDialog(TextDialog):
@@ -95,6 +95,6 @@ class LockDialog(TextDialog):
         lines = (
             *([text_line((fold(names), "bold"))] if names[1:] else []),
             text_line(("Others cannot run operations on a locked node, or type on its console.", "")),
-            text_line(("An admin can break the lock. What runs already is not stopped.", "")),
+            text_line(("An admin can break the lock. Running operations will continue.", "")),
         )
         super().__init__(f"Lock {f'{len(names)} nodes' if names[1:] else names[0]}", lines, "why")

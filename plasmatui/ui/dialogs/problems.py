@@ -97,7 +97,7 @@ class ProblemsDialog(ListDialog[Jump]):
 
     async def _dismiss(self, number: int) -> None:
         await self.context.link.ask(wire.DismissOperation(number))
-        self.say(f"Operation {number} is dismissed. The Operations view still has it.")
+        self.say(f"Operation {number} was dismissed. It is still listed in the Operations view.")
 
     def on_lines_pane_chosen(self, event: LinesPane.Chosen) -> None:
         event.stop()

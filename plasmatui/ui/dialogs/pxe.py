@@ -74,11 +74,11 @@ def switch_dialog(root: str, old: wire.ImageVersion | None, new: wire.ImageVersi
     """Ask whether machines of a profile should boot another version from now on."""
     before = old.name if old is not None else "nothing"
     lines = [
-        f"Machines of profile {new.profile} that boot from the network from now on get",
+        f"At their next network boot, machines with profile {new.profile} will get",
         f"    {new.name}",
-        f"in place of {before}.",
-        *([f"Booted that last: {fold(old.nodes)}."] if old is not None and old.nodes else []),
-        "Machines that run, or have begun to boot, are not touched. It can be changed back.",
+        f"instead of {before}.",
+        *([f"Last booted by: {fold(old.nodes)}."] if old is not None and old.nodes else []),
+        "Machines that are running or already booting are not affected. You can switch back.",
         "",
         f"{root}/nixos/{new.profile} -> ../versions/{new.name}",
         f"command: {command}",

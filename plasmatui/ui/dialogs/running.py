@@ -41,7 +41,7 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
     """Shows the question of a held node and what led to it, and returns one of the answers."""
 
     def __init__(self, record: OperationRecord, node: NodeRecord) -> None:
-        super().__init__(f"{node.node} asks (operation {record.number}: {order_text(record)})")
+        super().__init__(f"{node.node} needs an answer (operation {record.number}: {order_text(record)})")
         self._number, self._node = record.number, node
         meanings = tuple(
             f"{meaning[:1].upper()}{meaning[1:]}." + " This destroys data." * (answer in node.destroying)
@@ -108,7 +108,7 @@ class RetryDialog(OrderDialog):
         wanted = tuple(name for name in failed if name in only)
         targets = wanted if wanted and can_start_anew(record) else failed
         self.retries, self.retry_of = record.state.ended and targets == failed, record.number
-        super().__init__(f"Try operation {record.number} ({order_text(record)}) again", targets, frozenset())
+        super().__init__(f"Retry operation {record.number} ({order_text(record)})", targets, frozenset())
 
     def order(self) -> Order:
         return self._order
@@ -134,7 +134,7 @@ class RetryDialog(OrderDialog):
             lines += evidence_lines(failed[0].evidence[-LAST_LINES:], cut=True)
         if not_begun(self._record):
             names, key = fold(node.node for node in failed), self.context.keymap.first("operations.retry")
-            way = f"To skip {names}, press {key} in Operations on a node that was not begun."
+            way = f"To skip {names}, press {key} in Operations on a node that has not started."
             lines.append(text_line((way, "role-muted"), hang=2))
         return lines
 
@@ -145,7 +145,7 @@ class ChangedDialog(OrderDialog):
     def __init__(self, changed: wire.PlanChanged, before: Request) -> None:
         self._reply, self._before = changed, before
         targets = tuple(node.node for node in changed.plan.nodes)
-        super().__init__(f"The plan of {order_words(changed.plan.order)} has changed", targets, frozenset())
+        super().__init__(f"The plan for {order_words(changed.plan.order)} has changed", targets, frozenset())
 
     def order(self) -> Order:
         return self._reply.plan.order
@@ -155,7 +155,7 @@ class ChangedDialog(OrderDialog):
 
     def reason_lines(self) -> list[TextLine]:
         rows = [[(text, "bold role-warning")] for text in self._reply.differences]
-        return labelled({"Changed": [*rows, [("Nothing was done yet.", "")]]})
+        return labelled({"Changed": [*rows, [("Nothing has been done yet.", "")]]})
 
     def request(self, plan: Plan, override: str) -> Request:
         if isinstance(self._before, wire.RetryOperation):
@@ -172,17 +172,17 @@ def cancel_dialog(context: Context, record: OperationRecord, only: tuple[str, ..
     for node in meant:
         if node.steps:
             step = running_step(node)
-            doing.setdefault(step.text if step is not None else "between two steps", []).append(node.node)
+            doing.setdefault(step.text if step is not None else "between steps", []).append(node.node)
     others = [node.node for node in open_ if node not in meant]
     stops = [[(f"{fold(names)}  ", "bold"), (text, "")] for text, names in doing.items()]
-    safely = "A step that only waits is stopped at once, and a change as soon as that is safe. Nothing is undone."
+    safely = "Waiting steps will stop immediately, and changes as soon as it is safe. Nothing will be undone."
     lines = _about(
         context,
         record,
         {
             "Stops": stops,
-            "Skips": [[(f"{fold(waiting)}  ", "bold"), ("not begun", "")]] if waiting else [],
-            "Goes on": [[(fold(others), "bold")]] if others else [],
+            "Skips": [[(f"{fold(waiting)}  ", "bold"), ("not started", "")]] if waiting else [],
+            "Keeps": [[(f"{fold(others)}  ", "bold"), ("will continue", "")]] if others else [],
             "How": [[(safely, "")]] if doing else [],
         },
         "cancel",
@@ -194,7 +194,7 @@ def cancel_dialog(context: Context, record: OperationRecord, only: tuple[str, ..
 
 def hold_dialog(context: Context, record: OperationRecord) -> ConfirmDialog:
     """Ask whether to hold an operation."""
-    note = "No other node or step begins; steps in progress are finished. The same key releases it."
+    note = "Running steps will finish, and no new node or step will start. The same key releases it."
     lines = _about(context, record, {"Effect": [[(note, "")]]}, "hold")
     return ConfirmDialog(f"Hold operation {record.number}", lines, level=1, yes="hold it", no="keep running")
 
@@ -202,7 +202,7 @@ def hold_dialog(context: Context, record: OperationRecord) -> ConfirmDialog:
 def release_dialog(context: Context, record: OperationRecord) -> ConfirmDialog:
     """Ask whether to release a held operation."""
     waiting = fold(node.node for node in record.nodes if not node.state.ended)
-    lines = _about(context, record, {"Goes on": [[(waiting or "nothing", "bold")]]}, "release")
+    lines = _about(context, record, {"Resumes": [[(waiting or "nothing", "bold")]]}, "release")
     return ConfirmDialog(f"Release operation {record.number}", lines, level=2, yes="release it", no="keep holding")
 
 
@@ -213,7 +213,7 @@ def _about(
     order = f"{order_text(record)} {fold(node.node for node in record.nodes)}"
     return labelled(
         {
-            "Command": [[(order, ""), (f", begun by {record.by}", "role-muted")]],
+            "Command": [[(order, ""), (f", started by {record.by}", "role-muted")]],
             "Held": [[(record.held, "role-warning")]] if record.held else [],
             **rows,
             "Same as": [[(context.cli("ops", verb, str(record.number), *more), "role-muted")]],

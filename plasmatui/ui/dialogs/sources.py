@@ -62,4 +62,4 @@ class SourcesDialog(ChecklistDialog):
         return {name: source_parts(self.context, source) for name, source in sources}
 
     def nothing(self) -> str:
-        return "the inventory names no logs: add `logs:`"
+        return "the inventory lists no logs: add `logs:`"

@@ -18,9 +18,9 @@ def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLin
     lines = brief_lines(context.glyphs, plan, node_notes=not has_many_notes)
     taking = [node for node in plan.nodes if not node.skipped]
     if isinstance(plan.order, RecoverOrder) and taking:
-        method = "It only starts units."
+        method = "This will only start units."
         if plan.order.reboots:
-            method = "It tries the gentlest repair first, may reboot and start an older generation, and erases nothing."
+            method = "It will try the gentlest repair first, and may reboot or roll back. Nothing will be erased."
         why = [] if context.fault else _why_recover(context, plan)
         lines[1:1] = [*why, text_line((method, ""), hang=2)]
     if has_many_notes:

@@ -12,7 +12,7 @@ from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health
 from plasmatui.report.conditions import OF_VERDICT, colour_of, sign_of
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.health import SIGNS, certificate, clock, look, short_word, system
+from plasmatui.report.health import SIGNS, certificate, clock, look, service_label, short_word, system
 from plasmatui.report.standing import name_cell, role
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.columns import NARROWEST_NAME, WIDEST_NAME, natural
@@ -161,7 +161,7 @@ def _cell(service: ServiceState | None, state: NodeState, glyph: Glyphs, words: 
     if service is None:
         text = glyph["none"] if chosen else ""
     else:
-        text = glyph[name] if word in ("-", "ok") or not words else f"{glyph[name]} {word}"
+        text = glyph[name] if word in ("-", "ok") or not words else f"{glyph[name]} {service_label(word)}"
     if service is not None and service.verified is False:
         text += " !tls" if words else "!"
     return Cell(f"[{text}]" if chosen else text, role(colour))

@@ -18,9 +18,9 @@ SPARK = 20
 
 
 _NOT_UP = {
-    "booting": "The node boots. Its services start with its system.",
-    "installer": "The node runs the installer. Its services start when its system is installed.",
-    "not booted": "The boot of the node stopped. Enter opens the node, which says why.",
+    "booting": "The node is booting. Its services will start once it is up.",
+    "installer": "The node is running the installer. Its services will start once its system is installed.",
+    "not booted": "The node failed to boot. Press enter to see why.",
 }
 """Why a service cannot answer, by the word for its node."""
 
@@ -57,7 +57,7 @@ def _service_lines(context: Context, services: NodeServices, name: str, trend: T
     glyph, colour = report.look(service.status if service is not None else Health.UNKNOWN, word)
     parts: list[Part] = [
         (f" {services.node} {name} ", "bold"),
-        (f" {context.glyphs[glyph]} {word if word != '-' else 'not asked'}", f"role-{colour}"),
+        (f" {context.glyphs[glyph]} {report.service_label(word) if word != '-' else 'not asked'}", f"role-{colour}"),
     ]
     if service is None:
         return [text_line(*parts), text_line((" the node's profile does not run it", "role-muted"))]
@@ -91,7 +91,7 @@ def service_rows(context: Context, services: NodeServices, trends: Mapping[str, 
             text_line(
                 (f"   {glyph[sign]} ", f"role-{colour}"),
                 (f"{each.service:<{width}}  ", ""),
-                (f"{'not asked' if word == '-' else word:<10}", f"role-{colour}"),
+                (f"{'not asked' if word == '-' else report.service_label(word):<10}", f"role-{colour}"),
                 (f"{each.latency_ms:>4.0f} ms  " if each.latency_ms else " " * 9, "role-muted"),
                 *bars,
                 (" " * (SPARK + 2 - sum(len(text) for text, _ in bars)), ""),
@@ -132,7 +132,7 @@ def fact_rows(context: Context, node: str) -> list[tuple[str, list[Part]]]:
     for each in services.services:
         word = service_of(each, state)
         glyph, colour = report.look(each.status, word)
-        said = "" if word in ("ok", "-") else f" {word}"
+        said = "" if word in ("ok", "-") else f" {report.service_label(word)}"
         told.append((f"{context.glyphs[glyph]} {each.service}{said}  ", f"role-{colour}"))
     is_on = state.power.value is Power.ON
     away = "drained" if state.is_drained else ""

@@ -231,20 +231,20 @@ class HealthView(FilteringView):
 
     def _why_empty(self) -> list[str]:
         if self.context.store.past is not None:
-            return ["No service had been checked then."]
+            return ["No service had been checked at that time."]
         if not self.context.store.link.online:
-            return ["nothing is known yet: the engine is not connected"]
+            return ["no data yet: the engine is not connected"]
         if self.context.store.look.active and not self.context.store.look.at:
-            return ["the services are being asked"]
+            return ["checking the services"]
         if self.context.store.look.active:
-            return ["no profile of the inventory runs a service: `services` under `profiles`"]
+            return ["no profile in the inventory has services: add `services` under `profiles`"]
         key = self.context.keymap.first("global.refresh")
         return [
             (
-                "The engine does not poll services, because the inventory names no CA (`cluster.ca`), and no service "
+                "The engine is not polling services, because the inventory has no CA (`cluster.ca`), and no service "
                 "has answered yet."
             ),
-            f"{key} asks them now.",
+            f"{key} checks them now.",
         ]
 
     def _show_cell(self) -> None:
@@ -254,7 +254,7 @@ class HealthView(FilteringView):
         lines = cell_lines(self.context, services if self.column else None, self.column, trends.get(self.column))
         if len(names := self._selected()) > 1:
             key: Part = (f" {self.context.keymap.first('health.open')}", "bold role-busy")
-            alike: Part = (f" lists {len(names)} nodes that are alike: ", "")
+            alike: Part = (f" lists {len(names)} similar nodes: ", "")
             lines.insert(0, text_line(key, alike, (fold(names), "bold"), cut=True))
         least = 5 if self.app.size.height >= TALL else 3
         spare = self.size.height - len(self.groups.lines) - len(self._nodes_of) - AROUND - 3 * BOX_EDGES
@@ -342,7 +342,7 @@ class HealthView(FilteringView):
         self.spawn(self._look_at_systems(), "look at systems")
 
     async def _look_at_systems(self) -> None:
-        self.tell("asking the nodes' systems over SSH")
+        self.tell("checking the nodes' systems over SSH")
         await self.context.link.ask(wire.LookSystems())
 
     def action_journal(self) -> None:
@@ -393,7 +393,7 @@ class HealthView(FilteringView):
         if not reply.groups:
             self.tell("replication: no profile runs a raft group, so nothing was written", "warning")
             return
-        word = f"{', '.join(bad)} does not replicate everywhere" if bad else "every member has what was written"
+        word = f"{', '.join(bad)} is not replicating to all members" if bad else "the write reached every member"
         self.tell(f"replication: {word}", "error" if bad else "information")
         self._show_groups()
 

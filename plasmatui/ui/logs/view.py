@@ -220,7 +220,7 @@ class LogsView(View):
         if self.wanted != LogFilter():
             return "No line matches. esc shows all."
         if not any(source.kind in SERVERS for source in self.context.store.sources.values()):
-            return "The inventory names no logs of DHCP, TFTP or HTTP servers: add `logs`."
+            return "The inventory lists no DHCP, TFTP or HTTP server logs: add `logs`."
         return "No lines yet."
 
     def _explain(self) -> None:
@@ -425,7 +425,7 @@ class LogsView(View):
         )
 
     def action_hit(self, step: int) -> None:
-        self._go_among(self.search.hits, step, "nothing to search for; / begins a search")
+        self._go_among(self.search.hits, step, "nothing to search for; / starts a search")
 
     def action_error(self) -> None:
         errors = sorted((wall, seq) for seq, wall in self.column.errors.items())

@@ -69,15 +69,13 @@ def console_notice(context: Context, name: str) -> tuple[list[str], bool]:
             return [f"Off{since}{by}", f"Operation {work.number}: {work.order}"], False
         return [f"Off{since}{by}", f"{keys.first('nodes.power')}: power, {keys.first('nodes.boot')}: boot"], False
     if console.status is ConsoleStatus.CONNECTING:
-        return ["The console is being opened ..."], False
+        return ["Opening the console ..."], False
     if console.status is ConsoleStatus.HELD:
-        return ["Another client of the BMC holds this console.", *why, "ctrl+e o: end its session and take over"], True
+        return ["Another BMC client is using this console.", *why, "ctrl+e o: end its session and take over"], True
     if console.status is ConsoleStatus.UNAVAILABLE:
         return ["This machine has no console that can be opened.", *why], True
     retry = console.retry_at or state.bmc.retry_at
-    then = (
-        f"Next try in {units.age(retry - context.clock())}." if retry > context.clock() else "It is being tried again."
-    )
+    then = f"Retrying in {units.age(retry - context.clock())}." if retry > context.clock() else "Retrying now."
     if state.bmc.status is BmcStatus.REFUSED:
         then = "No automatic retry: press ctrl+r"
     return [f"The console is not open ({console.finding or state.bmc.finding or console.status}).", *why, then], True
@@ -130,7 +128,7 @@ def _system_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
             )
         )
         held = each.work[:WAITED] if each.cordoned else ()
-        rows += [("" if index else "waits for", [(text, "")]) for index, text in enumerate(held)]
+        rows += [("" if index else "waiting for", [(text, "")]) for index, text in enumerate(held)]
     return rows
 
 
@@ -145,7 +143,7 @@ def _switch_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
     for port in context.store.state(name).facts.switch_ports:
         parts: list[Part] = [(f"{port.interface}: {port_words(port)}", "")]
         if port.unheard_since:
-            parts.append((f"  not heard since {units.moment(port.unheard_since, context.clock())}", "role-muted"))
+            parts.append((f"  not seen since {units.moment(port.unheard_since, context.clock())}", "role-muted"))
         rows.append(("" if rows else "switch", parts))
     return rows
 
@@ -209,9 +207,9 @@ def _bmc(context: Context, name: str) -> list[tuple[str, list[Part]]]:
     if bmc.message:
         rows.append(("", [(bmc.message, "")]))
     if bmc.failures:
-        tries = f"{bmc.failures} tries failed in a row"
+        tries = f"{bmc.failures} attempts failed in a row"
         if bmc.retry_at:
-            tries += f"; next try in {units.age(bmc.retry_at - now)}"
+            tries += f"; retrying in {units.age(bmc.retry_at - now)}"
         elif bmc.status is BmcStatus.REFUSED:
             tries += "; no automatic retry: press ctrl+r"
         rows.append(("", [(tries, "role-warning")]))

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from plasmatui.ui.console.tile import Tile
 
 TABS = ("status", "console", "history", "details", "hardware")
-QUERIES = {"sensors": "Sensors", "sel": "Event log of the BMC", "inventory": "Parts"}
+QUERIES = {"sensors": "Sensors", "sel": "BMC event log", "inventory": "Parts"}
 """Sections of the tab `hardware`. The BMC is asked only when the tab is opened or refreshed."""
 _SECTIONS = {"boot": "status", "operation": "status", "events": "history", "audit": "history"} | dict.fromkeys(
     QUERIES, "hardware"
@@ -224,11 +224,11 @@ class NodeDetail(Vertical):
 
     def _hardware(self, name: str) -> list[TextLine]:
         if self.context.store.past is not None:
-            return [text_line((" BMC data is not stored for the past", "role-muted"))]
+            return [text_line((" BMC data has no history", "role-muted"))]
         lines: list[TextLine] = []
         for what in self._queries:
             if (name, what) not in self._answers:
-                self._answers[(name, what)] = [text_line((f" Asking the BMC of {name} ...", "role-busy"))]
+                self._answers[(name, what)] = [text_line((f" Querying the BMC of {name} ...", "role-busy"))]
                 spawn(self, self._query(name, what), f"{what} {name}")
             lines += [text_line((f" {QUERIES[what]}", "bold")), *self._answers[(name, what)], text_line()]
         return lines

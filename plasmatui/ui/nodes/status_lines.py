@@ -240,7 +240,7 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
     if record.held and not record.state.ended:
         lines.append(text_line((f"   held: {record.held}", "bold role-warning")))
     if node.question:
-        lines.append(text_line((f"   asks: {report.question(node)}", "bold role-warning")))
+        lines.append(text_line((f"   question: {report.question(node)}", "bold role-warning")))
         key = context.keymap.first("global.answer")
         lines.append(text_line((f"   {key}", "bold role-busy"), (f" answer: {', '.join(node.answers)}", "bold")))
     if node.state is OperationState.FAILED and node.error:

@@ -180,7 +180,7 @@ class Tail(LinesPane, can_focus=False):
         store = context_of(self).store
         sources = [source for source in store.sources.values() if source.kind in WANTED.kinds]
         if not sources and store.past is None:
-            return [text_line((" The inventory names no logs: add `logs`.", "role-muted"))]
+            return [text_line((" The inventory lists no logs: add `logs`.", "role-muted"))]
         if broken := next((source for source in sources if source.status != "running"), None):
             return [text_line((f" {broken.name}: {broken.message}", "role-muted"))]
         if not isinstance(self.parent, Frames):  # view 6 has the events beside it

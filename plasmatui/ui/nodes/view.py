@@ -56,8 +56,8 @@ DETAIL_DELAY = 0.2
 """Seconds that the cursor must rest before the panes follow it."""
 STARTING = (
     text_line(("", "")),
-    text_line(("   The engine reads the inventory and connects to the BMCs.", "")),
-    text_line(("   It goes on when this screen is closed.", "role-muted")),
+    text_line(("   The engine is reading the inventory and connecting to the BMCs.", "")),
+    text_line(("   It will keep running after you quit.", "role-muted")),
 )
 
 
@@ -610,7 +610,7 @@ class NodesView(FilteringView):
 
     def action_marked_only(self) -> None:
         if not self.grid.marks:
-            self.tell("no node is marked; space marks one, a all that are listed", "warning")
+            self.tell("no node is marked; space marks one, and a marks all listed nodes", "warning")
             return
         self.only_marked = not self.only_marked
         self._arrange()

@@ -122,7 +122,7 @@ def pending_lines(context: Context) -> list[tuple[list[Part], list[Part]]]:
     if plan.end:
         sign, style = ("error", "bold role-error") if plan.problem else ("warning", "bold role-warning")
         left: list[Part] = [(f" {glyph[sign]} {title} ", style), (state, "")]
-        keys = _keys((first("global.answer"), "look" if plan.problem else "look and confirm"))
+        keys = _keys((first("global.answer"), "look" if plan.problem else "review and confirm"))
     else:
         left = [(f" {title} ", "bold role-busy"), (state, "")]
         keys = _keys((first("global.operations"), "output"), (first("nodes.cancel"), "cancel"))
@@ -176,7 +176,7 @@ def step_parts(context: Context, node: NodeRecord) -> list[Part]:
         if node.state is OperationState.WAITING:
             return [(_waiting(context, node), "role-muted")]
         # The guard waits between two steps, and says why in the message.
-        return [(node.message or ("between two steps" if node.steps else "starting"), "role-muted")]
+        return [(node.message or ("between steps" if node.steps else "starting"), "role-muted")]
     if _has_stopped_boot(context, node):
         return [("its boot has stopped", "role-error")]
     doing, begin, usual = step.text, step.begin, step.usual

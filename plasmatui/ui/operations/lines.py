@@ -125,12 +125,12 @@ def _first_orders(context: Context) -> list[TextLine]:
     orders = (
         ("nodes.boot", "boot nodes from the network"),
         ("nodes.install", "install them"),
-        ("nodes.power", "switch their power"),
+        ("nodes.power", "control their power"),
         ("nodes.all", "everything else"),
     )
     lines = [text_line((f"   {keys.first(action):<3}", "bold role-write"), (text, "")) for action, text in orders]
     where = keys.first("global.nodes")
-    return [text_line((f" Choose nodes in view {where}, then press", "role-muted")), *lines]
+    return [text_line((f" Select nodes in view {where}, then press", "role-muted")), *lines]
 
 
 def _head(context: Context, record: OperationRecord, what: Sequence[Part], is_open: bool, width: int) -> TextLine:

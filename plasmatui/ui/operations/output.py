@@ -157,7 +157,7 @@ def _why_no_step(node: NodeRecord, phase: Phase | None) -> str:
         return "Reading its steps ..."
     if node.state.ended or (found is not None and found.state is PhaseState.SKIPPED):
         return "No step was run."
-    return f"Not begun yet{f'; it usually takes {units.duration(found.usual)}' if found and found.usual else ''}."
+    return f"Not started yet{f'; it usually takes {units.duration(found.usual)}' if found and found.usual else ''}."
 
 
 def _time(wall: float, width: int) -> Part:

@@ -35,5 +35,5 @@ class PlanOutput(LinesPane, can_focus=False):
             reply = await context_of(self).link.ask(wire.AskPlanOutput(number))
             assert isinstance(reply, wire.PlanOutput)
             lines = [text_line((f" {without_store_paths(line)}", "")) for line in reply.lines]
-            self.set_lines(lines or [text_line((" Nothing has been printed yet.", "role-muted"))])
+            self.set_lines(lines or [text_line((" No output yet.", "role-muted"))])
         self._asking = False

@@ -252,7 +252,7 @@ class OperationsView(View):
             and any(step.begin <= line.wall <= (step.end or now) for step in shown)
         ]
         title = [text_line(), text_line((" Sent", "bold"))] if sent else []
-        return [*lines, *title, *sent] or [text_line((" No step has begun.", ""))]
+        return [*lines, *title, *sent] or [text_line((" No step has started.", ""))]
 
     async def _fetch_audit(self, record: OperationRecord, node: str) -> None:
         reply = await self.context.link.ask(wire.ListAudit(AUDIT_KEPT, (node,), record.begin, until=record.end))
@@ -362,7 +362,7 @@ class OperationsView(View):
         if held:
             parts.append((f"  {self.context.glyphs['warning']} {held} held", "bold role-warning"))
         if self.in_log:
-            parts.append(("  log in front, esc: back to the list", "role-muted"))
+            parts.append(("  viewing the log, esc: back to the list", "role-muted"))
         return parts
 
     # Moving
@@ -566,7 +566,7 @@ class OperationsView(View):
             "CLI command: follow it": self.context.cli("ops", "follow", str(record.number)),
             "CLI command: all its steps": self.context.cli("ops", "show", str(record.number)),
             "nodes": ",".join(node.node for node in record.nodes),
-            "nodes that failed": ",".join(failed),
+            "failed nodes": ",".join(failed),
             "message": "\n".join(node.message for node in record.nodes if node.message),
         }
         items = [MenuItem(key, key, text.partition("\n")[0]) for key, text in texts.items() if text]

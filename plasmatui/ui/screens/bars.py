@@ -128,7 +128,7 @@ def banner_parts(context: Context, width: int) -> tuple[list[Part], list[Part]]:
     link = context.store.link
     if link.silent:
         return [
-            (f" {context.glyphs['error']} The engine does not answer. What you see may be old.", "bold role-error")
+            (f" {context.glyphs['error']} The engine is not responding. This data may be stale.", "bold role-error")
         ], []
     if link.online:
         return past_parts(context, width)
@@ -163,7 +163,7 @@ def past_parts(context: Context, width: int) -> tuple[list[Part], list[Part]]:
         (f" {units.age(ago)} ago ", "bold role-warning"),
     ]
     if past.silent:
-        left.append((f" no engine ran; known until {units.moment(past.silent, past.at)} ", "role-error"))
+        left.append((f" engine was off; data until {units.moment(past.silent, past.at)} ", "role-error"))
     keys = _keys(context, ("global.earlier", ""), ("global.later", "a minute"))
     if width >= WIDE:
         keys += _keys(context, ("global.event_before", ""), ("global.event_after", "an event"))

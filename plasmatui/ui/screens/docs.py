@@ -199,7 +199,7 @@ def _found(query: str) -> tuple[str, list[TextLine]]:
         lines.append(text_line(*parts, key=f"{number} {section.page.name}#{section.anchor}", cut=True))
         lines.append(text_line((f"   {hit.excerpt}", "role-muted"), cut=True))
     if not hits:
-        lines.append(text_line((" No section has these words. Press / to try others.", "")))
+        lines.append(text_line((" No section contains these words. Press / to try others.", "")))
     elif len(hits) > MOST_HITS:
         lines.append(text_line((f" These are the first {MOST_HITS}. Press / and add a word.", "")))
     return f'Search for "{query}": {len(hits)} found', lines

@@ -37,7 +37,7 @@ class FaultView(View):
                 text_line(("", "")),
                 text_line((f"   {self.context.glyphs['error']} This view crashed", "bold role-error"),
                           (f" ({type(error).__name__}).", "role-error")),
-                text_line(("   The other views, the engine and its operations go on.", "")),
+                text_line(("   The other views, the engine and its operations are still running.", "")),
                 text_line((f"   {where}", "role-muted")),
                 text_line(("", "")),
                 text_line((f"   {key}", "bold role-busy"), (" opens it again", "")),

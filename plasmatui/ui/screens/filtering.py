@@ -52,7 +52,7 @@ class FilteringView(View):
         saved = self.context.filters
         items = [MenuItem(f"use {name}", name, text) for name, text in saved.items()]
         if self.filter and self.filter.text not in saved.values():
-            items.append(MenuItem("save", "save the filter in use ...", self.filter.text))
+            items.append(MenuItem("save", "save the current filter ...", self.filter.text))
         if saved:
             items.append(MenuItem("forget", "forget one ..."))
         if not items:

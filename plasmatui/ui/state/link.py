@@ -103,7 +103,7 @@ class Link:
                 reply = await engine.ask(wire.Watch(summaries=True))
         except (EngineUnreachableError, EngineError, UnsafeDirectoryError, OSError, TimeoutError) as error:
             await self._drop()
-            why = str(error) or "the engine does not answer"
+            why = str(error) or "the engine is not responding"
             if start:
                 self._not_started = why
             return self._not_started or why  # a missing engine later has the same cause

@@ -49,5 +49,5 @@ def wrong(pattern: str) -> str:
     try:
         re.compile(pattern)
     except re.error as error:
-        return f"no regular expression: {error}"
+        return f"invalid regular expression: {error}"
     return ""

@@ -10,6 +10,7 @@ import msgspec
 from plasmatui.model.health import service_word
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Severity
+from plasmatui.report.health import service_label
 from plasmatui.ui.context import Context
 
 SHOWN = 3
@@ -105,7 +106,7 @@ class Notifier:
         services = store.services.get(name)
         power = store.state(name).power.value
         named = [
-            f"{each.service} {service_word(each, power)}"
+            f"{each.service} {service_label(service_word(each, power))}"
             for each in (services.services if services is not None else ())
             if each.askable and each.status is not Health.OK
         ]

@@ -54,4 +54,4 @@ def dated(body: wire.RequestBody, past: wire.Past | None) -> wire.RequestBody:
 
 def not_of_the_past(past: wire.Past) -> str:
     """Return the reason why something is unavailable for the past."""
-    return f"the screen shows {units.moment(past.at)} of the past; :now goes back to the present"
+    return f"you are viewing the past ({units.moment(past.at)}); :now returns to the present"

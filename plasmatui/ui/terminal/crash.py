@@ -14,7 +14,7 @@ from plasmatui.text import clean_line
 
 def report(error: BaseException, screen: str) -> tuple[str, str]:
     """Write the file and return the two lines for the terminal."""
-    first = f"plasmatui: the screen crashed ({type(error).__name__}); the engine and its operations go on."
+    first = f"plasmatui: the screen crashed ({type(error).__name__}); the engine and its operations are still running."
     return first, f"plasmatui: {saved(error, screen)}"
 
 

@@ -74,7 +74,7 @@ async def open_text(app: object, argv: list[str], name: str, write: Write) -> st
         path = Path(directory) / f"{''.join(c if c.isalnum() or c in '-_.' else '-' for c in name)[:80]}.txt"
         await write(path)
         if not path.exists() or not path.stat().st_size:
-            return "nothing is shown that could be opened"
+            return "there is nothing here to open"
         return await run(app, [*argv, str(path)])
 
 

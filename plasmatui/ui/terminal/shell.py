@@ -52,7 +52,7 @@ class Shells:
         def paused() -> None:
             self._app.grab = None
             if dropped or in_text:
-                told = f" Dropped what came right after it: {characters(dropped)}." if dropped else ""
+                told = f" Dropped the input right after it: {characters(dropped)}." if dropped else ""
                 self._main.tell(f"No shell was opened, because the s was typed as part of a word.{told}", "warning")
             elif targets and node not in targets:
                 self.choose(targets, unmarked=node)
@@ -82,7 +82,7 @@ class Shells:
         if context.read_only:
             reason = "read-only: started with --read-only"
         elif context.store.past is not None:
-            reason = "the screen shows the past; :now goes back"
+            reason = "you are viewing the past; :now returns"
         if reason:
             self._main.tell(f"Shell on the node: {reason}", "warning")
         return not reason

@@ -135,7 +135,9 @@ def test_nodes_that_fell_silent_together_have_one_step_that_names_what_they_shar
     entries = {name: Node(name, rack="r1", production_ip=f"10.0.1.{name[1]}") for name in states}
     (step,) = Situation(states, (), {}, (), NOW, entries).steps()
     assert (step.nodes, step.recipe, step.then) == (("n1", "n2"), repairs.TOGETHER, None)
-    assert "They share the rack r1 and the address range 10.0.1.0/24. Their BMCs answer. Check" in step_text(step)
+    assert "They share the rack r1 and the address range 10.0.1.0/24. Their BMCs are responding. Check" in step_text(
+        step
+    )
     assert "NODE" not in step_text(step)
     assert "power cycle" not in step_text(step)
     del states["n3"]
