@@ -18,6 +18,8 @@ from plasmatui.workloads.workload import Blocker, WorkloadError
 Run = Callable[[str, OwnCommand], Awaitable[None]]
 """Runs a command to its end as the step with this id. It goes on when the engine restarts."""
 
+STEP_PREFIX: Final = "hook-"
+
 _TEXTS: Final = {
     "drain": "Run your hook that takes the node out of service",
     "undrain": "Run your hook that brings the node back into service",
@@ -71,7 +73,7 @@ class Hooks:
         return ()
 
     def _id(self, hook: str) -> str:
-        return f"hook-{self.name}-{hook}" if self.name else f"hook-{hook}"
+        return STEP_PREFIX + (f"{self.name}-{hook}" if self.name else hook)
 
     def _step(self, hook: str, node: str) -> Step | None:
         own = self._hooks.get(hook)

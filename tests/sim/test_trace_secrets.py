@@ -150,3 +150,17 @@ def test_own_action_and_secret_command():
         site.inventory.write_text(f"{text}actions: {{leak: {action}}}\n")
         assert "local, exit status 3" in site.cli("run", "leak", "node01", "-y", "-v").err
         search(site, (), {"bmc": site.rack.rack.password.encode()}, {"action": planted("action").encode()})
+
+
+def test_output_of_failed_actions_and_hooks_stays_out_of_a_bundle():
+    with real_site(nodes=2, on=2, voters=1) as site:
+        secret = site.directory / "printed"
+        secret.write_text(planted("output"))
+        command = f"[sh, -c, 'cat {secret}; exit 3']"
+        own = f"actions: {{leak: {{command: {command}, disruptive: false}}}}\n"
+        own += f"hooks: {{drain: {command}, undrain: [cat, /dev/null]}}\n"
+        site.inventory.write_text(site.inventory.read_text() + own)
+        for words in (("run", "leak"), ("drain",)):
+            done = site.cli(*words, "node02", "-y")
+            assert planted("output") in done.out + done.err
+        search(site, (), {"output": planted("output").encode()}, {})

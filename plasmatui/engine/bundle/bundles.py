@@ -36,7 +36,7 @@ This is a plasmatui bundle. Review it before you share it.
 
 It contains host and user names, IP and MAC addresses, serial numbers, and paths.
 Known credentials, and text that looks like one, are replaced by stars. Logs, consoles and
-operation-*.log may hold others that a machine or your hooks have printed.
+operation-*.log may hold others that a machine or your health check has printed.
 
 bundle.yaml       the nodes with their addresses, and what was skipped
 trace.txt         recent requests to nodes, BMCs, services and nix, with their answers
@@ -44,7 +44,7 @@ trace.jsonl       the same, for tests
 stacks.txt        where plasmatui has failed internally, without any values
 versions.json     versions of plasmatui and its libraries; each BMC's model and firmware
 operations.json   the operations on these nodes, and who ran them
-operation-*.log   what their steps have printed, including hooks; not for `run` or `reboot --run`
+operation-*.log   what their steps have printed, unless they ran one of your commands or hooks
 events.json       what happened to the nodes
 timelines.json    their boots
 console-*         their serial consoles

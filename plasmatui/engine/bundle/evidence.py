@@ -13,6 +13,7 @@ from plasmatui import units
 from plasmatui.engine.boots.watch import WatchHub
 from plasmatui.engine.bundle.bundles import BundleConsole, BundleContent, BundleLog, BundlePrint
 from plasmatui.engine.bundle.diagnostics import Query, with_diagnostics
+from plasmatui.engine.bundle.own_output import own_steps, without_own_errors, without_own_output
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.operations.step_logs import OperationLogs
 from plasmatui.engine.state.store import Store
@@ -20,8 +21,7 @@ from plasmatui.engine.trace.keeper import TraceKeeper
 from plasmatui.journal.journal import Journal
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
-from plasmatui.model.operation import NodeRecord, OperationRecord, RebootOrder
-from plasmatui.model.orders.own import OwnOrder
+from plasmatui.model.operation import OperationRecord
 from plasmatui.watch.lines.filter import LineFilter
 from plasmatui.watch.lines.store import Order, StoredLine
 
@@ -87,7 +87,7 @@ class Collector:
             tuple(log for log in logs if log.lines),
             tuple(consoles),
             tuple(timelines),
-            tuple(events),
+            without_own_errors(events, operations),
             operations,
             tuple([printed async for printed in prints_of(self._logs, operations)]),
             tuple(left_out),
@@ -110,28 +110,16 @@ async def operations_of(journal: Journal, nodes: tuple[str, ...], since: float) 
     found = []
     for record in await journal.operations(OPERATIONS, nodes=frozenset(nodes)):
         if record.nodes and (not record.end or record.end >= since):
-            rows = record.nodes
-            if _runs_users_command(record):
-                rows = tuple(map(_without_output, rows))
+            rows = tuple(without_own_output(record, row) for row in record.nodes)
             found.append(replace(record, nodes=rows, size=len(rows), tally=None))
     return tuple(found)
 
 
-def _runs_users_command(record: OperationRecord) -> bool:
-    """Such a command may print a secret that masking does not know, so its output stays out of bundles."""
-    order = record.order
-    return isinstance(order, OwnOrder) or (isinstance(order, RebootOrder) and bool(order.run))
-
-
-def _without_output(row: NodeRecord) -> NodeRecord:
-    return replace(row, evidence=(), steps=tuple(replace(step, progress="") for step in row.steps))
-
-
 async def prints_of(logs: OperationLogs, operations: tuple[OperationRecord, ...]) -> AsyncIterator[BundlePrint]:
     for record in operations:
-        if _runs_users_command(record):
-            continue
         for each in record.nodes:
+            if own_steps(record, each):
+                continue
             offset, text = 0, ""
             while (page := await logs.read(record.number, each.node, offset))[1]:
                 offset, text = page[0], text + page[1]
