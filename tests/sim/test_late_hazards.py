@@ -1,8 +1,11 @@
 """Hazards that arise after an operation was confirmed, each beside the harmless case that looks like it."""
 
+import asyncio
+
 import pytest
 
 from plasmatui.client.connection import login_name, user_name
+from plasmatui.engine.health.system_looks import SystemLooks
 from plasmatui.engine.ports import ClientId
 from plasmatui.model.operation import Origin
 from plasmatui.model.typist import TYPING_TIMEOUT
@@ -155,6 +158,18 @@ def test_disk_that_is_lost_during_a_rollout_is_noticed_without_monitoring():
     with scene_of(Shape(is_monitored=False)) as scene:
         number = reboot_after_neighbour(scene, lose_disk)
         assert (scene.boots, "has lost a file system" in scene.row(number).message) == (0, True), scene.told
+
+
+@many
+@pytest.mark.parametrize("hangs", [True, False])
+def test_reading_that_times_out_at_a_nodes_turn_is_logged(monkeypatch, hangs):
+    def let_readings_hang(scene):
+        if hangs:
+            monkeypatch.setattr(SystemLooks, "_read", lambda *_, **__: asyncio.Event().wait())
+
+    with scene_of(PLAIN) as scene:
+        number = reboot_after_neighbour(scene, let_readings_hang)
+        assert ("Could not check the storage" in output_of(scene.type(f"ops log {number} NODE"))) is hangs
 
 
 def test_unattended_rollout_skips_a_node_without_its_storage_unless_it_is_named_alone():

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
@@ -30,6 +29,7 @@ from plasmatui.operations.runner.history import History
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.turn_check import CONTINUE
 from plasmatui.remote.answers import until_answered
+from plasmatui.trace.surprises import check_skipped
 
 BUSY_TIMEOUT: Final = 1800.0
 """Seconds for which a busy node is waited for. unattended-upgrades gives itself as long to finish at a shutdown
@@ -53,29 +53,24 @@ _OF_CHANGED_SYSTEM: Final = (HazardKind.STAGED_SYSTEM, HazardKind.TESTED_SYSTEM)
 _SWITCHES_POWER: Final = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
 
 
-async def blockers_of(
-    node: str, site: Site, on_failure: Callable[[str], None] = lambda _: None
-) -> tuple[Blocker, ...] | None:
-    """Ask a node whether it is busy. Return None if it cannot be asked: such a node may need its restart most.
-
-    Args:
-        on_failure: is called with the reason if a node with a system cannot be asked.
-    """
+async def blockers_of(node: str, site: Site) -> tuple[Blocker, ...] | None:
+    """Ask a node whether it is busy. Return None if it cannot be asked: such a node may need its restart most."""
     from plasmatui.remote.busy import read_blockers
 
     state = site.state(node)
     if not state.holds_system:
         return None
+    log_skipped = partial(check_skipped, node, f"whether {node} is busy")
     if not accepts_login(state) and not _has_just_logged_in(state):
-        on_failure("it does not accept a login")
+        log_skipped("it does not accept a login")
         return None
     try:
         async with asyncio.timeout(READ_TIMEOUT):
             return await until_answered(lambda: read_blockers(site.hosts().system(node), READ_TIMEOUT))
     except CommandError as error:
-        on_failure(error.message)
+        log_skipped(error.message)
     except TimeoutError:
-        on_failure(f"it did not answer within {READ_TIMEOUT:.0f} s")
+        log_skipped(f"it did not answer within {READ_TIMEOUT:.0f} s")
     return None
 
 
@@ -89,9 +84,11 @@ def _has_just_logged_in(state: NodeState) -> bool:
 
 async def _read_again(node: str, site: Site) -> None:
     """Let monitoring read a node's storage and units. If that takes too long, its last reading stands."""
-    with contextlib.suppress(TimeoutError):
+    try:
         async with asyncio.timeout(READ_TIMEOUT):
             await site.monitoring.read_system(node)
+    except TimeoutError:
+        check_skipped(node, f"the storage and units of {node}", f"it did not answer within {READ_TIMEOUT:.0f} s")
 
 
 def _usual_effects(steps: Collection[Step]) -> set[Effect]:
@@ -146,8 +143,6 @@ class HeldWork(Protocol):
 
     def say_waiting(self, text: str) -> None: ...
 
-    def log(self, text: str, *, own: bool) -> None: ...
-
     async def ask(self, question: str, answers: Mapping[str, str], *, undisturbed: bool) -> str: ...
 
     def answer(self, answer: str) -> bool: ...
@@ -162,7 +157,6 @@ class HazardCheck:
         self._context = context
         self._accepted: set[HazardKind] = {HazardKind.BUSY} if HazardKind.BUSY in context.overridden else set()
         self._blockers: tuple[Blocker, ...] = ()
-        self._why_unasked = ""
         self._begun = time.monotonic()
 
     @property
@@ -286,17 +280,12 @@ class HazardCheck:
         """Return whether the node has answered. Its last answer stands until it is seen to be down, since an upgrade
         may restart sshd or the network."""
         node, site = self._work.node, self._work.site
-        answer = await blockers_of(node, site, self._log_unasked)
+        answer = await blockers_of(node, site)
         if answer is not None:
             self._blockers = answer
         elif self._blockers and await is_seen_down(node, site):
             self._blockers = ()
         return answer is not None
-
-    def _log_unasked(self, why: str) -> None:
-        if why != self._why_unasked:
-            self._why_unasked = why
-            self._work.log(f"Could not check whether {self._work.node} is busy: {why}", own=False)
 
     def _holds_own_decision(self, hazard: Hazard, *, is_untouched: bool) -> bool:
         named = self._named() if self._context.decides else None
