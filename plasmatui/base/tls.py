@@ -20,8 +20,8 @@ REASONS: Final = {
     EXPIRED: "it has expired",
     18: "it is self-signed",
     19: "its chain ends in a self-signed CA that is not trusted",
-    20: "its issuer is not known",
-    21: "its issuer is not known",
+    20: "its issuer is unknown",
+    21: "its issuer is unknown",
     62: "it was issued to another name",
     64: "it was issued to another address",
 }

@@ -40,7 +40,7 @@ def why_not(inventory: Inventory, passphrase: Secret) -> str:
     except IssueError as error:
         return str(error)
     if not inventory.ca:
-        return "cluster.ca is missing in the inventory, so it is not known which CA the cluster's clients trust"
+        return "cluster.ca is missing in the inventory, so plasmatui cannot tell which CA the cluster's clients trust"
     try:
         trusted = read_file(Path(inventory.ca))
     except CertificateError as error:

@@ -201,7 +201,7 @@ def rotation(inventory: Inventory, nodes: Sequence[str], fold: str) -> tuple[Rot
         ),
         RotationStep("Deploy it to the nodes, one after the other.", switch, f"plasmatui sshkeys status {fold}"),
         RotationStep(
-            "Check that every node accepts the new key alone.",
+            "Check that every node accepts a login with only the new key.",
             tuple(f"ssh{port} -o IdentitiesOnly=yes -i {new} {host} true" for host in hosts),
             "each ends with status 0",
         ),

@@ -18,7 +18,7 @@ from plasmatui.model.words import BmcStatus, ConsoleStatus, Power
 
 _NO_BMC = "the inventory names no BMC"
 _NO_CONSOLE = "the inventory names neither a BMC nor a console"
-_NO_MODE = "its firmware mode is not known, so a network boot over IPMI uses BIOS mode"
+_NO_MODE = "its firmware mode is unknown, so a network boot over IPMI uses BIOS mode"
 _PIN = re.compile(r"sha256:[0-9a-f]{64}")
 _FIRST_ANSWER = 15.0
 """Seconds to wait for BMCs that the engine has not queried yet."""
@@ -97,9 +97,9 @@ async def asked(context: Context, node: str, what: str) -> NodeAnswer | Found:
         try:
             await _settled(context, node)
         except TimeoutError:
-            return Found(UNKNOWN, "its BMC does not answer", "see bmc-reachable")
+            return Found(UNKNOWN, "its BMC is not responding", "see bmc-reachable")
         if context.states[node].bmc.status is not BmcStatus.UP:
-            return Found(UNKNOWN, "its BMC does not answer", "see bmc-reachable")
+            return Found(UNKNOWN, "its BMC is not responding", "see bmc-reachable")
         answer = await context.query(node, what)
         if answer.problem is not None:
             fix = f"plasmatui explain {answer.problem.id}" if answer.problem.id.startswith("bmc-") else ""
@@ -166,7 +166,7 @@ async def console(context: Context) -> Found:
             if node not in context.inventory.consoles:
                 await _settled(context, node)
                 if context.states[node].bmc.status is not BmcStatus.UP:
-                    return Found(UNKNOWN, "its BMC does not answer", "see bmc-reachable")
+                    return Found(UNKNOWN, "its BMC is not responding", "see bmc-reachable")
             async with asyncio.timeout(_FIRST_ANSWER):
                 while _opening(context.states[node].console):  # noqa: ASYNC110
                     await asyncio.sleep(_LOOK)

@@ -144,11 +144,11 @@ def ends(certificate: Certificate, now: float, fix: str) -> Found:
     """Check when a certificate expires."""
     left = certificate.days_left(now)
     if certificate.end <= now:
-        return Found(FAILED, f"it ended {-left} days ago", fix)
+        return Found(FAILED, f"it expired {-left} days ago", fix)
     if certificate.begin > now:
         return Found(FAILED, "it is not valid yet", "compare the clocks: plasmatui check --online --only clock-nodes")
     if certificate.end - now < SOON:
-        return Found(WARNING, f"it ends in {left} days", fix)
+        return Found(WARNING, f"it expires in {left} days", fix)
     return Found(OK)
 
 
@@ -177,7 +177,7 @@ async def authority(context: Context) -> Found:
         if context.inventory.uses_tls:
             return Found(
                 WARNING,
-                "cluster.ca is not given, so the system's CAs are trusted",
+                "cluster.ca is not set, so the system's CAs are trusted",
                 "set cluster.ca to the file of the CA that signed the services' certificates",
             )
         return skipped("the inventory names no CA (cluster.ca)")
@@ -188,6 +188,6 @@ async def authority(context: Context) -> Found:
     except CertificateError as error:
         return Found(FAILED, f"{path}: {error}", fix)
     if not found.authority:
-        return Found(FAILED, f"{path}: {found.subject} is no CA (no basicConstraints CA:TRUE)", fix)
-    last = ends(found, time.time(), "make a new CA, and issue every certificate again")
+        return Found(FAILED, f"{path}: {found.subject} is not a CA (no basicConstraints CA:TRUE)", fix)
+    last = ends(found, time.time(), "create a new CA, and reissue every certificate")
     return Found(last.state, f"{path}: {last.reason or f'{found.days_left(time.time())} days left'}", last.fix)

@@ -17,7 +17,7 @@ _USERS_BYTES = 16 * 1024 * 1024
 async def voters(context: Context) -> Found:
     names = [node.name for node in context.nodes if node.voter]
     if not names:
-        return skipped("no profile votes")
+        return skipped("no profile has voters")
     fix = "give another node a profile with voter: true, or remove one voter"
     if len(names) % 2 == 0:
         return Found(
@@ -28,7 +28,7 @@ async def voters(context: Context) -> Found:
         )
     if len(names) < 3:
         return Found(WARNING, f"there is only {len(names)} voter. If it fails, the cluster fails", fix, tuple(names))
-    return Found(OK, f"{len(names)} vote")
+    return Found(OK, f"{len(names)} voters")
 
 
 async def _groups(context: Context) -> dict[str, object]:
@@ -92,14 +92,14 @@ async def margin(context: Context) -> Found:
         why = ", ".join(
             f"{member.node or member.id} {member.condition}" for member in group.voters if not member.healthy
         )
-        fix = f"bring back the voters that are away: {_look_at(context, name, 'journalctl -u', 'them')}"
+        fix = f"bring back the voters that are down: {_look_at(context, name, 'journalctl -u', 'them')}"
         if not group.readable:
             found[name] = Found(UNKNOWN, "no member answers", _look_at(context, name, "systemctl status", "the voters"))
         elif healthy < needed:
-            found[name] = Found(FAILED, f"its majority is lost: {healthy} of {count} voters healthy ({why})", fix)
+            found[name] = Found(FAILED, f"it has lost quorum: {healthy} of {count} voters healthy ({why})", fix)
         elif healthy == needed and count > 1:
             found[name] = Found(
-                WARNING, f"it loses its majority if one more voter fails: {healthy} of {count} healthy ({why})", fix
+                WARNING, f"it will lose quorum if one more voter fails: {healthy} of {count} healthy ({why})", fix
             )
         else:
             found[name] = Found(OK)

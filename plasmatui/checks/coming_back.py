@@ -85,7 +85,7 @@ _POLICIES: Final = {
 
 def judge_panic(system: System) -> Verdict:
     if system.kernel.has_crash_kernel:
-        return Verdict(Answer.NOT_KNOWN, "a crash kernel takes over, and decides what follows")
+        return Verdict(Answer.NOT_KNOWN, "a crash kernel takes over, and decides what happens next")
     is_reset_by_watchdog = any(each.is_armed for each in system.kernel.watchdogs)  # nothing feeds it after a panic
     if system.kernel.panic or is_reset_by_watchdog:
         return _YES

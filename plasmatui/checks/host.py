@@ -94,7 +94,7 @@ async def disks(context: Context) -> Found:
         odd = [name for name in names if not re.match(r"/dev/disk/by-(id|path|vdev)/", name)]
         if odd:
             fix = "run `ls -l /dev/disk/by-id` on the installer, and use the disk's name from there"
-            return Found(WARNING, f"{odd[0]} may be another disk at the next boot", fix)
+            return Found(WARNING, f"{odd[0]} may be a different disk at the next boot", fix)
         return Found(OK)
 
     return together({node.name: one(node.disks) for node in context.nodes}, "of {} nodes", "there is no node")
@@ -136,12 +136,12 @@ def _room(path: Path, wanted: int, fix: str) -> Found:
     except OSError as error:
         return Found(UNKNOWN, f"{path}: {error.strerror or error}", f"df -h {path}")
     if files.f_files and files.f_favail < 1000:
-        return Found(FAILED, f"{path}: {files.f_favail} more files fit (inodes)", fix)
+        return Found(FAILED, f"{path}: {files.f_favail} inodes free", fix)
     if free < wanted // 16:
-        return Found(FAILED, f"{path}: {units.size(free)} are free", fix)
+        return Found(FAILED, f"{path}: {units.size(free)} free", fix)
     if free < wanted:
-        return Found(WARNING, f"{path}: {units.size(free)} are free", fix)
-    return Found(OK, f"{path}: {units.size(free)} are free")
+        return Found(WARNING, f"{path}: {units.size(free)} free", fix)
+    return Found(OK, f"{path}: {units.size(free)} free")
 
 
 async def space_journal(context: Context) -> Found:
@@ -229,10 +229,12 @@ async def dhcp_port(context: Context) -> Found:
     if listening:
         return Found(OK, "UDP port 67 is taken")
     if server.is_loopback:
-        return skipped(f"nothing listens on UDP port 67, and {server} is loopback: a simulated rack has no DHCP server")
+        return skipped(
+            f"nothing is listening on UDP port 67, and {server} is loopback: a simulated rack has no DHCP server"
+        )
     return Found(
         FAILED,
-        "nothing listens on UDP port 67",
+        "nothing is listening on UDP port 67",
         f"systemctl status {dhcp_unit(context.inventory.pxe.dhcp)}",
     )
 

@@ -125,7 +125,7 @@ async def boot_service(context: Context) -> Found:
         return skipped("the inventory names no boot service (pxe.boot_service)")
     host, _, number = place.rpartition(":")
     if not number.isdigit():
-        return Found(UNKNOWN, f"{place} is no HOST:PORT", "correct pxe.boot_service in the inventory")
+        return Found(UNKNOWN, f"{place} is not a HOST:PORT", "correct pxe.boot_service in the inventory")
     return await connects(
         host.strip("[]") or "127.0.0.1", int(number), "plasmatui serve; systemctl status plasmatui-serve"
     )
@@ -257,7 +257,7 @@ async def _per_profile(context: Context, file: str, judge: bool) -> Found:
             if isinstance(part, Found):
                 return part
             if not is_kernel(part.data):
-                return Found(FAILED, f"/{path} is no Linux kernel", fix)
+                return Found(FAILED, f"/{path} is not a Linux kernel", fix)
         return Found(OK)
 
     return together(await context.each(profiles, one), f"{file} of {{}} profiles", "no profile is used")

@@ -35,7 +35,7 @@ async def _ask(context: Context, name: str, kind: str) -> dns.Answer | Found:
             failed = failed or f"{address} port {port}: {error.strerror or error}"
         except ValueError as error:
             return Found(FAILED, str(error))
-    return Found(FAILED, failed, "check that the DNS server runs: networks.*.dns in the inventory")
+    return Found(FAILED, failed, "check that the DNS server is running: networks.*.dns in the inventory")
 
 
 def _nothing(context: Context) -> str:
@@ -83,4 +83,4 @@ async def reverse(context: Context) -> Found:
 
 
 def _told(answer: dns.Answer) -> str:
-    return clean_line(", ".join(answer.values[:4]), 200) or f"not known ({answer.code})"
+    return clean_line(", ".join(answer.values[:4]), 200) or f"unknown ({answer.code})"

@@ -125,7 +125,9 @@ async def reach(context: Context) -> Found:
         except CommandError:
             return skipped("no node answers over SSH")  # ssh-login says why
         if faults := unreached(found):
-            fix = "start the service if the connection is refused; else look at the firewalls and routes of both nodes"
+            fix = (
+                "start the service if the connection is refused; otherwise check the firewalls and routes of both nodes"
+            )
             return Found(FAILED, f"no connection to {first_few(faults, 4)}", fix)
         return Found(OK) if found else skipped("the nodes have no bash that opens connections")
 

@@ -50,15 +50,15 @@ async def _each(context: Context, work: object) -> Found:
 
 def _present(directory: Path, node: str, inventory: Inventory) -> Found:
     if not directory.is_dir():
-        return Found(FAILED, f"{directory} is not there", f"plasmatui certs issue {node}; mkdir -m 700 {directory}")
+        return Found(FAILED, f"{directory} is missing", f"plasmatui certs issue {node}; mkdir -m 700 {directory}")
     render = "plasmatui render --only first-boot -o DIR"
     config = directory / CONFIG
     if not config.is_file():
-        return Found(FAILED, f"{CONFIG} is not there", render)
+        return Found(FAILED, f"{CONFIG} is missing", render)
     try:
         read = json.loads(config.read_bytes()[: 1 << 20])
     except (ValueError, RecursionError):
-        return Found(FAILED, f"{CONFIG} is no JSON", render)
+        return Found(FAILED, f"{CONFIG} is not valid JSON", render)
     node_id = read.get("node_id") if isinstance(read, dict) else None
     if node_id != node:
         return Found(FAILED, f"{CONFIG} is another node's (node_id)", render)
@@ -67,7 +67,7 @@ def _present(directory: Path, node: str, inventory: Inventory) -> Found:
     ]
     if missing:
         renew = "" if f"{node}-cert.pem" in missing else " --renew"
-        return Found(FAILED, f"{', '.join(missing)}: not there", f"plasmatui certs issue {node}{renew}")
+        return Found(FAILED, f"{', '.join(missing)}: missing", f"plasmatui certs issue {node}{renew}")
     return Found(OK)
 
 
@@ -76,13 +76,13 @@ def _modes(directory: Path, node: str, inventory: Inventory) -> Found:
         return skipped("there are no secrets")
     for path in (directory.parent, directory):
         if stat.S_IMODE(path.stat().st_mode) & 0o077:
-            return Found(FAILED, f"{path} is open to others", f"chmod 700 {path}")
+            return Found(FAILED, f"{path} is accessible to other users", f"chmod 700 {path}")
     for path in sorted(directory.rglob("*"))[:1000]:
         mode = stat.S_IMODE(path.lstat().st_mode)
         if path.is_symlink() or path.is_dir() or path.name.endswith(_PUBLIC):
             continue
         if "key" in path.name.lower() and mode & 0o077:
-            return Found(FAILED, f"{path} is open to others (mode {mode:04o})", f"chmod 600 {path}")
+            return Found(FAILED, f"{path} is accessible to other users (mode {mode:04o})", f"chmod 600 {path}")
     return Found(OK)
 
 
@@ -120,4 +120,4 @@ def _certificates(directory: Path, node: str, inventory: Inventory) -> Found:
     missing = missing_names(found, (name,))
     if missing:
         return Found(FAILED if found.names else WARNING, f"{path.name} does not name {missing[0]} (SAN)", fix)
-    return Found(OK) if fits else Found(WARNING, f"{key.name} cannot be compared: it is encrypted or not there", fix)
+    return Found(OK) if fits else Found(WARNING, f"{key.name} cannot be compared: it is encrypted or missing", fix)

@@ -121,7 +121,7 @@ async def _iperf(source: Host, target: Host, address: str) -> Found:
             if "refused" not in report.error:  # else the server has not started yet
                 break
     except msgspec.MsgspecError:
-        return Found(UNKNOWN, "the output of iperf3 is not understood")
+        return Found(UNKNOWN, "the output of iperf3 cannot be parsed")
     finally:
         server.cancel()
         with contextlib.suppress(CommandError, asyncio.CancelledError):

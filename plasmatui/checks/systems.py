@@ -73,7 +73,7 @@ async def clock(context: Context) -> Found:
         seen = await _seen(context, node)
         if isinstance(seen, Found):
             return skipped("no login is possible")
-        return judged_clock(seen.skew, seen.doubt, f"ssh {node} timedatectl; check that NTP runs there")
+        return judged_clock(seen.skew, seen.doubt, f"ssh {node} timedatectl; check that NTP is running there")
 
     return together(await context.each(context.running, one), "{} nodes", _NONE_RUNS)
 
@@ -88,7 +88,7 @@ async def space(context: Context) -> Found:
         if seen.room >= ROOM:
             return Found(OK)
         return Found(
-            WARNING, f"{units.size(seen.room)} are free", f"ssh {node} nix-collect-garbage --delete-older-than 30d"
+            WARNING, f"{units.size(seen.room)} free", f"ssh {node} nix-collect-garbage --delete-older-than 30d"
         )
 
     return together(await context.each(context.running, one), "{} nodes", _NONE_RUNS)
@@ -101,7 +101,7 @@ async def key(context: Context) -> Found:
             return Found(OK, "the engine has an SSH agent")
         if await _all_have_keys(context):
             return Found(OK, "the nodes' own settings, or those of ssh, name keys")
-        return Found(WARNING, "ssh.key is not given, and the engine has no SSH agent", "give ssh.key in the inventory")
+        return Found(WARNING, "ssh.key is not set, and the engine has no SSH agent", "set ssh.key in the inventory")
     return await asyncio.to_thread(_key_file, given)
 
 
@@ -127,7 +127,7 @@ def _key_file(given: str) -> Found:
     except OSError as error:
         return Found(FAILED, f"{path}: {error.strerror or error}", make)
     if mode & 0o077:
-        return Found(FAILED, f"{path} is open to others (mode {mode:04o})", f"chmod 600 {path}")
+        return Found(FAILED, f"{path} is accessible to other users (mode {mode:04o})", f"chmod 600 {path}")
     try:
         load_ssh_private_key(data, None)
     except TypeError:
@@ -162,6 +162,6 @@ async def host_keys(context: Context) -> Found:
             return Found(state if isinstance(error, NoAddressError) else FAILED, error.message)
         fix = f"compare its fingerprint on the console, then: ssh-keyscan -p {target.port} {target.address} >> FILE"
         broken = f"; {files.skipped[0]} cannot be read and is skipped" if files.skipped else ""
-        return Found(state, f"its host key is not known{broken}", f"{fix} (ssh.known_hosts)")
+        return Found(state, f"its host key is unknown{broken}", f"{fix} (ssh.known_hosts)")
 
     return together({name: await one(name) for name in names}, "{} nodes", _NONE_RUNS)

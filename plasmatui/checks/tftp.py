@@ -20,7 +20,7 @@ async def _one(context: Context, name: str, limit: float = LIMIT, *, whole: bool
         return skipped(HTTP_ONLY)
     where = f"{pxe.server} port {context.tftp_port}"
     if pxe.server is not None and pxe.server.is_loopback and not await asyncio.to_thread(listens, context.tftp_port):
-        return skipped(f"nothing listens on {where}, a loopback address: a simulated rack has no TFTP server")
+        return skipped(f"nothing is listening on {where}, a loopback address: a simulated rack has no TFTP server")
     root = f"{pxe.tftp.root.rstrip('/')}/{name}"
     try:
         return await fetch(str(pxe.server), name, port=context.tftp_port, limit=limit, whole=whole)
@@ -70,7 +70,7 @@ async def loaders(context: Context) -> Found:
     if context.inventory.pxe.server is None:
         return skipped(NO_SERVER)
     found = {name: _judged(name, got) for name, got in (await fetched(context)).values()}
-    return together(found, "{} loaders came", "the inventory names no loader (pxe.loaders)")
+    return together(found, "{} loaders downloaded", "the inventory names no loader (pxe.loaders)")
 
 
 def _judged(name: str, got: Fetched | Found) -> Found:
@@ -91,7 +91,9 @@ async def architecture(context: Context) -> Found:
     found = {}
     for arch, (name, got) in (await fetched(context)).items():
         if isinstance(got, Found):
-            found[arch] = got if got.state is SKIPPED else Found(UNKNOWN, f"{name} did not come", "see tftp-loaders")
+            found[arch] = (
+                got if got.state is SKIPPED else Found(UNKNOWN, f"{name} could not be downloaded", "see tftp-loaders")
+            )
             continue
         made_for, described = loader.architecture(got.data)
         fix = f"put iPXE's build for {arch} as {name} into the TFTP root, or correct pxe.loaders.{arch}"
@@ -99,7 +101,7 @@ async def architecture(context: Context) -> Found:
             found[arch] = Found(FAILED, f"{name} is {described}", fix)
         else:
             found[arch] = Found(OK) if arch == "bios" else await _returns(context, arch, name)
-    return together(found, "{} loaders fit", "the inventory names no loader (pxe.loaders)")
+    return together(found, "{} loaders match", "the inventory names no loader (pxe.loaders)")
 
 
 async def _returns(context: Context, arch: str, name: str) -> Found:

@@ -33,27 +33,30 @@ STOP_LIMIT = 30.0
 
 @click.group(cls=Group)
 def engine() -> None:
-    """Start, stop, reload or ask the background process."""
+    """Start, stop, reload or inspect the background process."""
 
 
 @engine.command()
 @click.pass_obj
 def start(settings: Settings) -> int:
-    """Start the engine of the inventory if it does not run."""
+    """Start the engine of the inventory if it is not running."""
     return run_async(_start(settings))
 
 
 async def _start(settings: Settings) -> int:
     async with connected(settings, read_only=True) as client:
-        result(f"engine runs: process {client.welcome.pid}, {len(client.welcome.nodes)} nodes of {_inventory(client)}")
+        result(
+            f"engine is running: process {client.welcome.pid}, {len(client.welcome.nodes)} nodes of "
+            f"{_inventory(client)}"
+        )
     return DONE
 
 
 @engine.command()
-@click.option("--force", is_flag=True, help="Stop even while operations run.")
+@click.option("--force", is_flag=True, help="Stop even if operations are running.")
 @click.pass_obj
 def stop(settings: Settings, force: bool) -> int:
-    """Stop the engine. It closes every session with a BMC first."""
+    """Stop the engine. It closes all BMC sessions first."""
     from plasmatui.setup.services import engine_unit
 
     require_writable(settings)
@@ -72,7 +75,7 @@ async def stop_engine(settings: Settings, force: bool) -> int:
         return await _stop_other(error, force)
     except EngineUnreachableError as error:
         if isinstance(error.__cause__, NOBODY):
-            note("the engine does not run")
+            note("the engine is not running")
             return DONE
         if not error.pid:
             raise
@@ -91,10 +94,10 @@ async def stop_engine(settings: Settings, force: bool) -> int:
             where = settings.remote
             log = f"its log on {where.host}" if where else engine_paths(settings.inventory_path(start_rack=False)).log
             raise Failure(
-                FAILED, f"the engine (process {pid}) has not ended after {STOP_LIMIT:g} s", f"see {log}"
+                FAILED, f"the engine (process {pid}) has not exited after {STOP_LIMIT:g} s", f"see {log}"
             ) from None
         if settings.remote is not None and not client.dismissed:
-            raise EngineUnreachableError(f"it is not known whether the engine has stopped: {client.lost}")
+            raise EngineUnreachableError(f"cannot tell whether the engine has stopped: {client.lost}")
     result(f"engine stopped: process {pid}")
     return DONE
 
@@ -117,7 +120,7 @@ async def _stop_other(other: OtherVersionError, force: bool) -> int:
             result(f"engine stopped: process {pid}, plasmatui {clean(other.engine.version)}")
             return DONE
         await asyncio.sleep(0.1)
-    raise Failure(FAILED, f"the engine (process {pid}) has not ended after {STOP_LIMIT:g} s")
+    raise Failure(FAILED, f"the engine (process {pid}) has not exited after {STOP_LIMIT:g} s")
 
 
 def _end_process(pid: int) -> None:
@@ -133,7 +136,7 @@ def _end_process(pid: int) -> None:
     try:
         pidfd.send_signal(process, signal.SIGTERM)
         if not select.select([process], [], [], STOP_LIMIT)[0]:
-            raise Failure(FAILED, f"the engine (process {pid}) has not ended after {STOP_LIMIT:g} s")
+            raise Failure(FAILED, f"the engine (process {pid}) has not exited after {STOP_LIMIT:g} s")
     finally:
         os.close(process)
 
@@ -141,7 +144,7 @@ def _end_process(pid: int) -> None:
 @engine.command()
 @click.pass_obj
 def reload(settings: Settings) -> int:
-    """Make the running engine read the inventory again. It refuses an invalid one and lists every error."""
+    """Make the running engine reload the inventory. It refuses an invalid one and lists every error."""
     require_writable(settings)
     return run_async(_reload(settings))
 
@@ -170,7 +173,7 @@ async def _reload(settings: Settings) -> int:
         raise
     async with running as client:
         read = expect(await client.ask(wire.Reload()), wire.Snapshot)
-        result(f"engine has read {_inventory(client)} again: {len(read.nodes)} nodes")
+        result(f"engine reloaded {_inventory(client)}: {len(read.nodes)} nodes")
         for notice in (*read.files, *read.notices):
             if notice not in client.welcome.notices:
                 note(f"plasmatui: {clean(notice)}")
@@ -181,7 +184,7 @@ async def _reload(settings: Settings) -> int:
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def status(settings: Settings, as_json: bool) -> int:
-    """Show whether the engine runs and what it does. Exit code 5 if it does not run or has another version."""
+    """Show whether the engine is running, and its activity. Exit code 5 if it is not running or has another version."""
     return run_async(_status(settings, as_json))
 
 
@@ -222,8 +225,8 @@ def absent_json(why: EngineUnreachableError) -> dict[str, Any]:
 def absent_line(why: EngineUnreachableError) -> str:
     """Return a line of text for a missing engine."""
     if isinstance(why, OtherVersionError):
-        return f"engine: of another version ({why})"
-    return f"engine: {'not running' if isinstance(why.__cause__, NOBODY) else 'cannot be asked'} ({why})"
+        return f"engine: different version ({why})"
+    return f"engine: {'not running' if isinstance(why.__cause__, NOBODY) else 'cannot be queried'} ({why})"
 
 
 def status_json(status_: wire.EngineStatus) -> dict[str, Any]:
@@ -273,7 +276,7 @@ def status_lines(status_: wire.EngineStatus) -> list[str]:
 
 @engine.command()
 @click.option(
-    "--idle", type=float, metavar="S", help="Exit after S seconds without clients and work. With 0, never exit."
+    "--idle", type=float, metavar="S", help="Exit after S seconds without clients or work. With 0, never exit."
 )
 def run(idle: float | None) -> int:
     """Run the engine in the foreground (for systemd: Type=notify)."""
@@ -283,10 +286,10 @@ def run(idle: float | None) -> int:
 
 
 @engine.command()
-@click.option("--start", is_flag=True, help="Start the engine if it does not run.")
+@click.option("--start", is_flag=True, help="Start the engine if it is not running.")
 @click.pass_obj
 def pipe(settings: Settings, start: bool) -> int:
-    """Join standard input and output to the engine. `-i ssh://HOST/PATH` runs this on HOST."""
+    """Connect standard input and output to the engine. `-i ssh://HOST/PATH` runs this on HOST."""
     from plasmatui.client.pipe import serve
 
     if os.isatty(0):

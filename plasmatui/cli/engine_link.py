@@ -317,4 +317,4 @@ def require_writable(settings: Settings) -> None:
         Failure: `--read-only` was given.
     """
     if settings.read_only:
-        raise Failure(REFUSED, "this command changes machines, but --read-only was given", "leave --read-only out")
+        raise Failure(REFUSED, "this command changes machines, but --read-only was given", "omit --read-only")

@@ -13,7 +13,7 @@ ABOUT_SETS: Final = "A SET is node04, node[01-03,07], @worker, @rack:r1 or @all;
 OPTIONS: Final = {
     "-i, --inventory FILE": "The inventory to use, or ssh://HOST/PATH.",
     "--sim [N]": f"Use a simulated rack of N nodes ({SIM_NODES} without a number).",
-    "--read-only": "Only look. This client cannot change anything.",
+    "--read-only": "View only. This client cannot change anything.",
     "-v, --verbose": "Print requests and their answers on stderr.",
     "--theme NAME": "Theme of the TUI.",
     "--ascii": "Draw with ASCII only.",
@@ -23,35 +23,35 @@ OPTIONS: Final = {
 }
 
 GROUPS: Final = {
-    "Every day": {
+    "Everyday use": {
         "nodes": "Show power, boot stage, health and findings (also: status).",
         "health": "Show the health of services and raft groups.",
-        "power": "Read or switch the power: status on off soft cycle reset.",
+        "power": "Show or control power: status on off soft cycle reset.",
         "console": "Open a serial console.",
         "ssh": "Open a shell on a node, or run a command there.",
         "timeline": "Show the boots of a node, and why one stopped.",
-        "logs": "Print lines of DHCP, TFTP and HTTP logs and of consoles.",
+        "logs": "Print DHCP, TFTP, HTTP and console logs.",
         "ops": "List, follow, release, cancel and retry operations.",
     },
     "Maintain nodes": {
         "update": "Update nodes from the flake; roll back those that fail.",
-        "rollback": "Return to an earlier system.",
-        "generations": "List the systems that a node can return to.",
-        "reboot": "Reboot, one node after the other.",
-        "drain": "Take out of service.",
-        "undrain": "Bring back into service.",
+        "rollback": "Roll back to an earlier system.",
+        "generations": "List the systems that a node can roll back to.",
+        "reboot": "Reboot nodes, one at a time.",
+        "drain": "Take nodes out of service.",
+        "undrain": "Return nodes to service.",
         "recover": "Find out what is wrong with a node, and repair it.",
-        "run": "Run a command of your own for each node.",
+        "run": "Run a custom command for each node.",
     },
     "Install": {
         "provision": "Boot the installer, and install a bare machine.",
-        "add": "Provision a machine for a cluster that runs.",
+        "add": "Provision a machine into a running cluster.",
         "install": "Use a running installer, or any Linux: --kexec.",
     },
     "Hardware": {
-        "boot": "Boot the installer, also for a rescue. Wipes nothing.",
+        "boot": "Boot the installer, to install or rescue. Wipes nothing.",
         "bootdev": "Set the boot device.",
-        "identify": "Switch on the identify light.",
+        "identify": "Turn on the identify light.",
         "sel": "Print the BMC's event log.",
         "sensors": "Print temperatures, fans and voltages.",
         "inventory": "Print models and serial numbers (FRU).",
@@ -60,34 +60,34 @@ GROUPS: Final = {
         "restart-bmc": "Restart the BMC, not its machine.",
         "accept": "Confirm that a node has a new board or host name.",
     },
-    "Find the cause": {
+    "Troubleshoot": {
         "explain": "Explain a finding or an error, and say what to do.",
         "replay": "Explain failed boots from log files. Needs no inventory.",
         "bundle": "Write logs, consoles and events to a directory.",
     },
     "Work with others": {
-        "lock": "Keep others from changing nodes.",
+        "lock": "Prevent others from changing nodes.",
         "unlock": "Remove locks.",
         "note": "Write or print notes about a node.",
         "who": "List the connected users.",
         "audit": "Show who ran what, and when.",
     },
-    "Look after the cluster": {
+    "Manage the cluster": {
         "backup": "Take, list and verify backups.",
         "restore": "Restore nodes from a backup.",
         "recover-cluster": "Restore all voters from a backup.",
-        "reprovision": "Drain a running member, and install it again.",
-        "replace": "Install a dead member again, or its successor.",
-        "decommission": "Remove nodes for good.",
+        "reprovision": "Drain a running member, and reinstall it.",
+        "replace": "Reinstall or replace a dead member.",
+        "decommission": "Remove nodes permanently.",
         "certs": "List, issue and rotate certificates.",
         "sshkeys": "Show and replace the provisioning key.",
         "set-bmc-password": "Give each BMC a new, random password.",
     },
     "Set up a site": {
-        "setup": "Prepare this host to boot your machines; asks what it needs.",
+        "setup": "Prepare this host to boot your machines (interactive).",
         "check": "Check the inventory. With --online, check the rack too.",
-        "import": "Make an inventory from a spreadsheet or another tool's list.",
-        "discover": "Make an inventory from the BMCs of a network.",
+        "import": "Build an inventory from a spreadsheet or another tool.",
+        "discover": "Build an inventory from the BMCs on a network.",
         "enrol": "Give a node a MAC address, or add a machine.",
         "pin": "Show and pin the certificates of Redfish BMCs.",
         "render": "Write the configuration of DHCP, TFTP and HTTP servers.",
@@ -97,7 +97,7 @@ GROUPS: Final = {
     "plasmatui itself": {
         "help": "Show a command's options, or a page of the manual.",
         "engine": "Start, stop, reload or inspect the background process.",
-        "clusters": "List the engines of this host, and those of other hosts.",
+        "clusters": "List the engines on this host and on other hosts.",
         "info": "Print versions and paths.",
         "sim": "Run a simulated rack until ctrl-c.",
         "completions": "Print the completion script for a shell.",
@@ -116,9 +116,9 @@ EXAMPLES: Final = {
 
 MANUAL: Final = {
     "plasmatui help --list": "List its pages.",
-    "plasmatui help how-it-works": "The networks, the site, and a node's life.",
+    "plasmatui help how-it-works": "Networks, the site, and the node lifecycle.",
     "plasmatui help symptoms": "Start here when something is wrong.",
-    "plasmatui help --search mirror": "Find the sections with a word.",
+    "plasmatui help --search mirror": "Search it for a word.",
 }
 
 PAGES: Final = {

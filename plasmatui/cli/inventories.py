@@ -26,7 +26,7 @@ class WrongInventoryError(Failure):
         lines = "\n".join(clean_line(str(diagnostic)) for diagnostic in diagnostics)
         hint = importable(Path(diagnostics[0].place.file)) if diagnostics else ""
         super().__init__(
-            USAGE, f"the inventory is wrong:\n{lines}", hint or "correct the file, then run `plasmatui check`"
+            USAGE, f"the inventory is invalid:\n{lines}", hint or "correct the file, then run `plasmatui check`"
         )
         self.diagnostics = diagnostics
         self.importable = hint

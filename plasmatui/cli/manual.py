@@ -28,13 +28,13 @@ REVISED = "2027-01-01"
 
 EXIT_CODES = (
     ("0", "done"),
-    ("1", "failed on all nodes, or the question was answered with no"),
-    ("2", "wrong usage, bad input such as an inventory with a mistake, or --yes or --confirm is missing"),
+    ("1", "failed on all nodes, or the confirmation was declined"),
+    ("2", "usage error, bad input such as an invalid inventory, or --yes or --confirm is missing"),
     ("3", "some nodes failed, were cancelled or were skipped"),
     ("4", "refused by a guard, a lock, a role, or read-only mode"),
     ("5", "the engine cannot be reached"),
-    ("75", "engine run: another engine serves this inventory already"),
-    ("130", "interrupted; operations go on in the engine, but a command of `ssh SET` is ended"),
+    ("75", "engine run: another engine is already serving this inventory"),
+    ("130", "interrupted; operations continue in the engine, but a command of `ssh SET` is stopped"),
 )
 ENVIRONMENT = (
     ("PLASMATUI_INVENTORY", "the inventory when there is no -i"),
@@ -163,15 +163,15 @@ def manual_page() -> str:
         *_paragraphs(first.about),
         ".PP",
         _roff(
-            "Commands and the TUI talk to an engine, which is started when it does not run, holds all sessions "
-            "with machines, and goes on when they end. SET is an expression in ClusterShell's syntax: node[01-03,07], "
+            "Commands and the TUI talk to an engine, which is started on demand, holds all sessions with machines, "
+            "and keeps running after they exit. SET is an expression in ClusterShell's syntax: node[01-03,07], "
             "@worker, @rack:r1; all nodes are @all."
         ),
         ".SH OPTIONS",
-        _roff("These stand before the command; -i, --sim and --read-only may also follow it."),
+        _roff("These go before the command; -i, --sim and --read-only may also follow it."),
         *_tagged(first.options),
         ".SH OPTIONS OF OPERATIONS",
-        _roff("Commands that change machines have these, too."),
+        _roff("Commands that change machines also take these."),
         *_tagged(operation_options()),
         ".SH COMMANDS",
     ]
@@ -187,8 +187,8 @@ def manual_page() -> str:
         *_tagged(
             (
                 ("plasmatui --sim", "the TUI on a simulated rack"),
-                ("plasmatui -i inventory.yaml check", "every mistake of an inventory with its place"),
-                ("plasmatui power on node[01-03] --plan", "what would be done"),
+                ("plasmatui -i inventory.yaml check", "list every error in an inventory, with its location"),
+                ("plasmatui power on node[01-03] --plan", "show what would be done"),
                 ("plasmatui explain kernel-missing", "what a finding means and what to do"),
             )
         ),

@@ -44,7 +44,7 @@ def help_(topic: tuple[str, ...], lists: bool, searches: bool) -> int:
     if find_page("index") is None:
         raise Failure(FAILED, f"the manual is not installed in {docs_dir()}", "install plasmatui again")
     if lists and searches:
-        raise click.UsageError("--list and --search exclude each other")
+        raise click.UsageError("--list and --search cannot be used together")
     terminal = shutil.get_terminal_size()
     width = max(_NARROWEST, min(terminal.columns, _WIDEST))
     if searches:

@@ -39,13 +39,13 @@ _FIRST = 10
     multiple=True,
     metavar="FILE",
     type=click.Path(path_type=Path),
-    help="The console of a boot that went well. Its lines are not shown as suspicious.",
+    help="The console of a successful boot. Its lines are not shown as suspicious.",
 )
 @click.pass_obj
 def replay(
     settings: Settings, files: tuple[Path, ...], as_json: bool, no_cache: bool, good: tuple[Path, ...] = ()
 ) -> int:
-    """Show from logs how far boots came, and why they stopped.
+    """Show from logs how far boots got, and why they stopped.
 
     Reads DHCP, TFTP and web server logs, serial consoles, installation output, and bundles. Files may be compressed, or
     in directories or archives. Without a FILE, or with "-", it reads standard input, such as a pasted console. Needs no

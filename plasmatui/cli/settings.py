@@ -93,7 +93,7 @@ class Settings:
         """
         if self.sim is not None:
             if self.inventory is not None:
-                raise Failure(USAGE, "-i and --sim exclude each other: a simulated rack brings its own inventory")
+                raise Failure(USAGE, "-i and --sim cannot be used together: a simulated rack brings its own inventory")
             from plasmatui.cli.rack.rack import ensure_rack, rack_directory
 
             return ensure_rack(self.sim) if start_rack else rack_directory(self.sim) / "inventory.yaml"

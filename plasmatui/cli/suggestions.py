@@ -38,7 +38,7 @@ def no_such_command(group: click.Group, context: click.Context, words: Sequence[
         otherwise = f"`plasmatui help --search {shlex.quote(words[0])}` searches the manual."
     else:
         meant = [f"{group.name} {line}" for line in _subcommands_meant(group, words)]
-        otherwise = f"There are: {', '.join(_subcommands(group))}."
+        otherwise = f"Available commands: {', '.join(_subcommands(group))}."
     advice = f"Did you mean {' or '.join(map(repr, meant))}?" if meant else otherwise
     return f"no such command {words[0]!r}. {advice}"
 

@@ -47,4 +47,4 @@ def note_of(past: wire.Past) -> None:
     """Say which moment is shown, and if no data is stored for it."""
     note(f"plasmatui: as known at {units.moment(past.at)}, {units.age(time.time() - past.at)} ago")
     if past.silent:
-        note(f"plasmatui: no engine ran at that time, so this is the state at {units.moment(past.silent)}")
+        note(f"plasmatui: no engine was running at that time, so this is the state at {units.moment(past.silent)}")

@@ -72,8 +72,9 @@ async def _attach(
             if not other.socket or time.monotonic() >= deadline:
                 found = await asyncio.to_thread(stray, paths)
                 raise EngineUnreachableError(
-                    f"an engine for this inventory runs ({other}), but its socket does not answer. If this host is "
-                    f"busy, it may still be starting: try again. Else see {paths.log}, or run plasmatui engine stop",
+                    f"an engine for this inventory is running ({other}), but its socket does not answer. If this host "
+                    f"is busy, it may still be starting: try again. Otherwise see {paths.log}, or run plasmatui "
+                    "engine stop",
                     found.pid if found is not None else 0,
                 ) from None
         await asyncio.sleep(0.02)
@@ -131,7 +132,7 @@ async def connect_or_start(
             raise EngineUnreachableError(_why_not(paths, code))
         if process is not None and time.monotonic() >= deadline:
             raise EngineUnreachableError(
-                f"the engine (process {process.pid}) did not begin within {START_LIMIT:g} s; see {paths.log}"
+                f"the engine (process {process.pid}) did not start within {START_LIMIT:g} s; see {paths.log}"
             )
         if process is None and time.monotonic() < begun + RESTART and await asyncio.to_thread(is_anothers, paths):
             await asyncio.sleep(0.1)
@@ -198,4 +199,4 @@ def _why_not(paths: EnginePaths, code: int) -> str:
         printed = _start_file(paths).read_text(errors="replace").strip()
     except OSError:
         printed = ""
-    return printed or f"the engine ended with code {code} before it answered; see {paths.log}"
+    return printed or f"the engine exited with code {code} before it answered; see {paths.log}"

@@ -143,8 +143,8 @@ class EngineClient:
             pid = _peer_pid(writer)
             writer.close()
             raise EngineUnreachableError(
-                f"the engine (process {pid}) takes connections on {socket}, but did not answer within "
-                f"{HANDSHAKE_LIMIT:g} s. It is suspended or hangs. To end it, run: kill -CONT {pid}; kill {pid}"
+                f"the engine (process {pid}) accepts connections on {socket}, but did not answer within "
+                f"{HANDSHAKE_LIMIT:g} s. It is suspended or hung. To stop it, run: kill -CONT {pid}; kill {pid}"
             ) from error
         except (OSError, EOFError, ValueError, RecursionError) as error:
             writer.close()
@@ -250,7 +250,7 @@ class EngineClient:
 
     def _send(self, number: int, body: wire.RequestBody) -> asyncio.Future[wire.ReplyBody | None]:
         if self._lost is not None:
-            raise EngineUnreachableError(f"the connection to the engine is gone: {self._lost}")
+            raise EngineUnreachableError(f"the connection to the engine was lost: {self._lost}")
         try:
             frame = wire.encode(wire.Request(number, body))
         except OverflowError:
@@ -274,7 +274,7 @@ class EngineClient:
             self._writer.write(wire.encode(wire.Cancel(number)))
 
     async def _read(self) -> None:
-        reason = "this program failed on a message of the engine"
+        reason = "this program could not process a message from the engine"
         try:
             while True:
                 message = wire.ENGINE_MESSAGE.decode(await read_frame(self._reader))
@@ -353,7 +353,7 @@ class EngineClient:
             self._lost = reason
         for future in self._replies.values():
             if not future.done():
-                future.set_exception(EngineUnreachableError(f"the connection to the engine is gone: {reason}"))
+                future.set_exception(EngineUnreachableError(f"the connection to the engine was lost: {reason}"))
                 future.exception()  # mark it as retrieved: asyncio would log it if no caller awaits it
         self._replies.clear()
 

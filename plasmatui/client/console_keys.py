@@ -11,7 +11,7 @@ _COMMAND = ord("c")
 HELP = (
     "ctrl-e c .   leave (also ctrl-e .)",
     "ctrl-e c b   send a serial break",
-    "ctrl-e c o   close and open the console again",
+    "ctrl-e c o   reconnect the console",
     "ctrl-e c ?   this list",
     "ctrl-e ctrl-e   send ctrl-e itself",
     "ctrl-h   backspace in firmware and boot loaders",

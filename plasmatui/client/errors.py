@@ -44,8 +44,8 @@ class OtherVersionError(EngineUnreachableError):
 
         super().__init__(
             f"the engine (process {engine.pid}) is plasmatui {clean_line(engine.version, 32)} (protocol "
-            f"{engine.protocol}), this program is {__version__} (protocol {PROTOCOL}). End it with plasmatui "
-            "engine stop; the next command starts a new one, which continues its operations"
+            f"{engine.protocol}), this program is {__version__} (protocol {PROTOCOL}). Stop it with plasmatui engine "
+            "stop; the next command starts a new one, which continues its operations"
         )
         self.socket = socket
         self.engine = engine

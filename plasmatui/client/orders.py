@@ -73,7 +73,7 @@ def made(kind: type[BaseOrder], given: dict[str, Any]) -> BaseOrder:
         value = given.get(_name(setting, 0))
         set_by = [option for number, option in enumerate(others, 1) if given.get(_name(setting, number))]
         if len(set_by) > 1:
-            raise click.UsageError(f"{' and '.join(option.flags for option in set_by)} exclude each other")
+            raise click.UsageError(f"{' and '.join(option.flags for option in set_by)} cannot be used together")
         if set_by:
             value = set_by[0].sets
         elif first.flags.startswith("--no-"):
@@ -104,7 +104,7 @@ def parse(kind: type[BaseOrder], words: Sequence[str], *, screen: object = None)
     """
     for option in (option for setting in settings(kind) for option in setting.options):
         if "/" in option.flags and set(option.flags.split("/")) <= set(words):
-            raise ValueError(f"{option.flags.replace('/', ' and ')} exclude each other")
+            raise ValueError(f"{option.flags.replace('/', ' and ')} cannot be used together")
     before, options = parameters(kind)
     about = ORDERS[kind]
     nodes = click.Argument([SET], nargs=-1, metavar="SET", required=not about.everywhere)

@@ -86,7 +86,7 @@ async def connect_remote(remote: Remote, *, kind: str, read_only: bool = False, 
 async def _until_open(remote: Remote, reader: asyncio.StreamReader) -> None:
     while not (line := await reader.readline()).endswith(OPEN):
         if line.endswith(ABSENT):
-            raise EngineUnreachableError(f"no engine runs for {remote}") from FileNotFoundError()
+            raise EngineUnreachableError(f"no engine is running for {remote}") from FileNotFoundError()
         if not line:
             raise EOFError
 

@@ -99,7 +99,7 @@ def from_network(
         told = f"its answer is not valid HTTP: {clean_line(str(error), 120)}"
         return ServiceError(REJECTED, node, service, told, remedy, uncertain=uncertain)
     if uncertain:
-        told += "; whether it took effect is not known"
+        told += "; whether it took effect is unknown"
     refused = any(isinstance(cause, ConnectionRefusedError) for cause in causes(error))
     return ServiceError(SILENT, node, service, told, remedy, uncertain=uncertain, down=refused)
 

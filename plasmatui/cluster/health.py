@@ -133,7 +133,7 @@ class HealthChecks:
         seen = await ask_until_sure(ask, lambda each: each.late and key not in self._late, self._stood_still)
         if seen is None:
             seen = ServiceHealth(
-                node, service.name, message="not known, because this host was suspended or paused during the check"
+                node, service.name, message="unknown, because this host was suspended or paused during the check"
             )
         elif seen.late:
             self._late.add(key)

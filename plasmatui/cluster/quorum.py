@@ -274,7 +274,7 @@ def _unlisted(group: RaftGroup) -> str:
 def _risk(group: RaftGroup, targets: frozenset[str], away: frozenset[str], before: int, needed: int) -> str:
     what = "has lost its majority" if before < needed else "can lose no more voters"
     lost = [f"{m.id} {DRAINED if m.node in group.drained else m.condition}" for m in group.voters if not m.healthy]
-    lost += [f"an operation works on {m.id}" for m in group.voters if m.healthy and m.node in away - targets]
+    lost += [f"an operation is running on {m.id}" for m in group.voters if m.healthy and m.node in away - targets]
     return f"{group.name} {what}; {', '.join(lost)}" if lost else f"{group.name} {what}"
 
 

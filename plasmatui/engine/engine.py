@@ -477,7 +477,7 @@ class Engine:
     async def close(self) -> None:
         """Shut down in order: leave operations in a safe state, end BMC sessions, write the journal, inform clients."""
         log.info("stopping: %s", self.reason)
-        self._store.note(f"engine stops: {self.reason}")
+        self._store.note(f"engine stopping: {self.reason}")
         await self._tasks.cancel()
         await self._pending.close()
         await self._runner.close()
@@ -629,7 +629,11 @@ class Engine:
     def _others_did(self) -> None:
         """Process changes of other engines: started, stopped, took or released nodes, or became unreachable."""
         problem = self._coordinator.problem
-        told = f"{problem}. Until the store answers, no voter is disrupted and no disk is wiped" if problem else ""
+        told = (
+            f"{problem}. Until the store answers, no voter will be disrupted and no disk will be wiped"
+            if problem
+            else ""
+        )
         self._store.notice("shared store", told and f"the shared store cannot be used: {told}")
         self._runner.wake()
 
@@ -640,7 +644,7 @@ class Engine:
         return other_engine(self._store.states.values(), self._heritage.left)
 
     def _stood_still(self, seconds: float) -> None:
-        self._store.note(f"this host stood still for {seconds:.0f} s (suspended, paused, or its clock was set)")
+        self._store.note(f"this host was frozen for {seconds:.0f} s (suspended, paused, or its clock was set)")
         self._runner.stood_still(seconds)
 
     def _touched(self) -> None:

@@ -112,7 +112,7 @@ class UsedInventory:
             raise ProblemError("inventory", f"{otherwise}:\n{error}") from None
         await self._use(changed)
         self._version = version
-        self._store.note("inventory read again")
+        self._store.note("inventory reloaded")
 
     async def reload_and_say(self) -> bool:
         """Call `reload`. Errors go to the log and to the clients. Return whether it was read."""

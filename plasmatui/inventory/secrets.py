@@ -159,5 +159,5 @@ def _line(text: str, origin: str) -> str:
     """Strip what an editor or shell added around the secret. A wrong password could lock the account."""
     secret = text.removeprefix("\ufeff").rstrip("\r\n")
     if any(character in secret for character in "\0\r\n"):
-        raise SecretError(f"{origin} holds more than one line of text, expected the secret alone")
+        raise SecretError(f"{origin} holds more than one line of text, expected only the secret")
     return secret

@@ -39,7 +39,7 @@ def open_journal(path: Path, *, corrupt: bool) -> tuple[sqlite3.Connection, str]
             told = f"{saved} rows of it could be read and were taken over"
     except sqlite3.Error as error:
         told = f"nothing of it was taken over: {error}"
-    return connection, f"the journal was corrupt; it was moved to {aside} and a new one was begun; {told}"
+    return connection, f"the journal was corrupt; it was moved to {aside} and a new one was started; {told}"
 
 
 def _connect(path: Path) -> sqlite3.Connection:

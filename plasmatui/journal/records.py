@@ -94,8 +94,8 @@ def interpreted(record: OperationRecord, *, ended: bool, unknown: str = "") -> O
     if ended:
         return _with_state(record, OperationState.FAILED, unknown=unknown)
     text = (
-        f"begun by plasmatui {record.program}; this version cannot continue it: {unknown}. Start plasmatui "
-        f"{record.program} to continue it, or give its nodes back: plasmatui ops cancel {record.number}"
+        f"started by plasmatui {record.program}; this version cannot continue it: {unknown}. Start plasmatui "
+        f"{record.program} to continue it, or release its nodes: plasmatui ops cancel {record.number}"
     )
     return _with_state(record, OperationState.HELD, unknown=unknown, held=text)
 
@@ -152,7 +152,7 @@ def _outlined(number: int, begin: float, blob: bytes) -> tuple[OperationRecord, 
         found = _decode_outline(blob)
     except UNREADABLE:
         lost = OperationRecord(number, UnknownOrder(), "", "", begin, OperationState.HELD, (), Pace())
-        return lost, "its record is damaged, and which nodes it has is not known; see plasmatui audit"
+        return lost, "its record is damaged, and which nodes it has is unknown; see plasmatui audit"
     states = (found.state, *(node.state for node in found.nodes))
     strange = [state for state in states if state not in tuple(OperationState)]
     unknown = f"it does not know the state {strange[0]}" if strange else "it cannot read its record"

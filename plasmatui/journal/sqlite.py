@@ -143,8 +143,8 @@ class SqliteJournal:
         if not begin or time.monotonic() - begin < LATE:
             return ""
         return (
-            f"the journal {self._path} is behind: its disk has been at one write for more than {LATE:g} s; "
-            "until that ends, nothing that destroys data is begun"
+            f"the journal {self._path} is behind: a disk write has been blocked for more than {LATE:g} s; until it "
+            "completes, nothing that destroys data will start"
         )
 
     # --- writing --------------------------------------------------------------------------------------------------

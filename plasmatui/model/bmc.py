@@ -58,7 +58,7 @@ class BootDevice(msgspec.Struct, frozen=True):
             "--image", "With cd: the ISO for the BMC's virtual CD. With http: the file for UEFI HTTP boot.", "URL",
             form="image",
         ),
-        Option("--eject", "With none: take the ISO out of the virtual CD, too.", sets=""),
+        Option("--eject", "With none: also eject the ISO from the virtual CD.", sets=""),
     ] = None  # fmt: skip
 
 

@@ -26,9 +26,9 @@ class Blocker(msgspec.Struct, frozen=True):
 
     def sentence(self) -> str:
         if self.kind is BlockerKind.PACKAGE_MANAGER:
-            return f"A package manager is at work: {self.who} {self.why}."
+            return f"A package manager is running: {self.who} {self.why}."
         if self.kind is BlockerKind.COMMAND:
-            return "The command of an earlier `reboot --run` still runs."
+            return "The command of an earlier `reboot --run` is still running."
         if self.kind is BlockerKind.LEFTOVER_PROCESSES:
             return f"An earlier `reboot --run` left processes running: {self.who}."
         reason = f' with the reason "{self.why}"' if self.why else ""

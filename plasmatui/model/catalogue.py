@@ -66,7 +66,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     severity: Severity
     cause: str
     remedy: str
-    seen: str = "The console shows it, and the boot does not go on."
+    seen: str = "The console shows it, and the boot does not continue."
     example: tuple[str, ...] = ()
     console: tuple[ConsoleCause, ...] = ()
     step_error: bool = False

@@ -51,7 +51,7 @@ class CommandFailedError(CommandError):
     """
 
     def __init__(self, node: str, argv: Sequence[str], status: int, lines: Sequence[str] = ()) -> None:
-        ended = f"ended with status {status}" if status >= 0 else f"was ended by signal {-status}"
+        ended = f"exited with status {status}" if status >= 0 else f"was killed by signal {-status}"
         output = f": {lines[-1]}" if lines else ""
         super().__init__("command-failed", f"{node}: {shown(argv)} {ended}{output}")
         self.node = node

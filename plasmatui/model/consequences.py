@@ -52,8 +52,8 @@ class Loss(msgspec.Struct, frozen=True, omit_defaults=True):
 _LOSSES = {
     LossKind.WORK: "{work}, stopped without a drain",
     LossKind.VOTE: "its vote in {groups}, until it is back",
-    LossKind.MEMBERSHIP: "its membership of {groups}, until it has joined again",
-    LossKind.RETIREMENT: "its membership of {groups}, for good",
+    LossKind.MEMBERSHIP: "its membership of {groups}, until it has rejoined",
+    LossKind.RETIREMENT: "its membership of {groups}, permanently",
     LossKind.SYSTEM: "the installed system and its data",
     LossKind.POSSIBLE_SYSTEM: "its system and data (it seems to be installed, because {groups} lists it)",
     LossKind.KNOWN_HOST: "any system that it holds (it may be installed, because ssh knows a host key for it)",

@@ -33,7 +33,7 @@ class DiskHealth(msgspec.Struct, frozen=True):
     @property
     def summary(self) -> str:
         """Condition, wear and reasons in a few words: `ok, 3 % worn`."""
-        text = "not known" if self.condition is DiskCondition.UNKNOWN else str(self.condition)
+        text = str(self.condition)
         if self.wear is not None:
             text += f", {self.wear} % worn"
         if self.reasons:

@@ -50,7 +50,7 @@ def order_again(record: OperationRecord) -> Order | str:
     """Return the order to repeat, or why an operation of another version cannot be retried."""
     if record.unknown or isinstance(record.order, UnknownOrder):
         return (
-            f"operation {record.number} was begun by plasmatui {record.program} and cannot be tried again by this "
+            f"operation {record.number} was started by plasmatui {record.program} and cannot be retried by this "
             f"version: {record.unknown}. Run the command again"
         )
     return record.order
@@ -97,7 +97,7 @@ def plan_of_retry(plan: Plan, failed: Mapping[str, NodeRecord], number: int) -> 
 
 def _with_repeated_command(plan: NodePlan, row: NodeRecord) -> NodePlan:
     has_run = any(step.effect is Effect.INTERRUPTS for step in row.steps)
-    return replace(plan, notes=(*plan.notes, "the retry runs the command again")) if has_run else plan
+    return replace(plan, notes=(*plan.notes, "the retry will run the command again")) if has_run else plan
 
 
 def _destroys(steps: Sequence[Step]) -> bool:
@@ -119,7 +119,7 @@ def _node_of_retry(plan: NodePlan, row: NodeRecord) -> NodePlan:
         was, is_ = ("were", "are") if done[1:] else ("was", "is")
         notes.append(f"{', '.join(done)} {was} done before and {is_} not done again")
     if ended:
-        notes.append("it has been in service since the earlier try, so every step is run again")
+        notes.append("it has been in service since the earlier attempt, so every step will run again")
     if plan.skipped and not wiped:
         notes.append(f"not ready now: {without_node(plan.skipped, plan.node)}")
     return replace(

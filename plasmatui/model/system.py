@@ -127,7 +127,7 @@ class LockedFlake(msgspec.Struct, frozen=True):
     @property
     def warnings(self) -> tuple[str, ...]:
         text = (
-            "Files of an earlier version were generated again, without any edits that they had. Look for yours in "
+            "Files of an earlier version were regenerated, without any edits that they had. Look for yours in "
             f"{first_few(self.copies)}, and then delete these copies."
         )
         return (text,) if self.copies else ()

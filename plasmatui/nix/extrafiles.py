@@ -252,7 +252,7 @@ def require_secrets(inventory: Inventory) -> None:
     """Raise SecretsError on a host that lacks the site's secrets. New ones would differ from those of the others."""
     if lacks_its_secrets(inventory):
         top = Path(inventory.secrets)
-        way = f"Copy it from the host that has it. To go on with new keys, run: mkdir -m 700 {_quoted(top)}"
+        way = f"Copy it from the host that has it. To continue with new keys, run: mkdir -m 700 {_quoted(top)}"
         raise SecretsError((f"{_name(top)} is not there, although this site has installed nodes. {way}",))
 
 

@@ -167,7 +167,7 @@ class Judge(asyncssh.SSHClient):
             return ConnectError("ssh-refused", message, Why.UNKNOWN_KEY, lasting=True)
         if isinstance(self._trust, Strict) and not any(self.known[:2]):
             ignored = f" (plasmatui does not honour {' or '.join(rules.not_honoured)})" if rules.not_honoured else ""
-            message = f"{where}is not known{ignored}; {self._make_known()}"
+            message = f"{where}is unknown{ignored}; {self._make_known()}"
             return ConnectError("ssh-refused", message, Why.UNKNOWN_KEY, lasting=True)
         return ConnectError("ssh-hostkey-changed", f"{where}{self._changed()}", Why.HOST_KEY, lasting=True)
 

@@ -137,7 +137,7 @@ def _keys(ssh: Ssh) -> list[str]:
 def _refused(error: Exception, login: Login, client: _Client, by_password: bool) -> CommandError:
     said = clean_line(str(error), 300)
     if isinstance(error, asyncssh.HostKeyNotVerifiable):
-        what = "does not match host_key in the inventory" if isinstance(login.host_key, str) else "is not known"
+        what = "does not match host_key in the inventory" if isinstance(login.host_key, str) else "is unknown"
         return CommandError(
             "ssh-refused",
             f"its host key {client.shown} {what}. Compare it with the BMC's web page, then set it as host_key",

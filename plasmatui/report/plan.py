@@ -40,7 +40,7 @@ def inventory_changes(plan: Plan) -> list[TextLine]:
     roles = {"+": "role-ok", "-": "role-error"}
     diff = [line for node in plan.nodes for line in node.diff.splitlines()]
     shown = [text_line((f"    {line}", roles.get(line[:1], "role-muted"))) for line in diff]
-    return [text_line(("Change of the inventory file:", "bold")), *shown] if shown else []
+    return [text_line(("Changes to the inventory file:", "bold")), *shown] if shown else []
 
 
 ALIKE = 4

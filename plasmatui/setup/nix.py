@@ -45,7 +45,7 @@ class NixPlan:
         """Return root's commands. If they fail, the script goes on: machines can boot without nix."""
         commands = [f"apt-get install -y {' '.join(self.packages)}"] if self.packages else []
         commands += [f"usermod -a -G {_GROUP} {user_name()}"] if self.joins else []
-        return f"{' && '.join(commands)} || echo 'Going on without nix.'\n" if commands else ""
+        return f"{' && '.join(commands)} || echo 'Continuing without nix.'\n" if commands else ""
 
 
 def profile() -> Path:

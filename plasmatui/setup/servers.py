@@ -122,7 +122,7 @@ class Server:
             raise ServerError(f"ssh cannot be run: {error.strerror}") from None
         if done.returncode:
             command = f"ssh {'' if self.port == 22 else f'-p {self.port} '}{self.user}@{self.host}"
-            raise ServerError(f"the login has failed. Make sure that `{command}` works, and that its host key is known")
+            raise ServerError(f"the login failed. Make sure that `{command}` works, and that its host key is known")
 
     async def read_facts(self) -> ServerFacts:
         if self.user != "root" and (await self._run("sudo", "-n", "true")).code:

@@ -151,5 +151,7 @@ def _virsh(uri: str, *words: str) -> str:
         raise LibvirtError(f"virsh does not answer: {error}") from None
     if done.returncode:
         why = clean_line(" ".join(done.stderr.decode(errors="replace").split()), 300)
-        raise LibvirtError(f"virsh failed: {why}. See that libvirtd runs, and that you are in the group libvirt")
+        raise LibvirtError(
+            f"virsh failed: {why}. Make sure that libvirtd is running, and that you are in the group libvirt"
+        )
     return done.stdout.decode(errors="replace")

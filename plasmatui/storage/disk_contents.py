@@ -27,7 +27,7 @@ POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-LP")
 _MIRROR_WORDS: Final = {
     True: "a mirror covers it",
     False: "no mirror covers it",
-    None: "it is not known whether a mirror covers it",
+    None: "it is unknown whether a mirror covers it",
 }
 _BTRFS_DATA: Final = re.compile(r"^Data(?:\+Metadata)?, (\w+):", re.MULTILINE)
 

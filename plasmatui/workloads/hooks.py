@@ -86,7 +86,7 @@ class Hooks:
             _TEXTS[hook],
             command,
             own.limit,
-            proof="it ends with status 0",
+            proof="it exits with status 0",
             effect=Effect.MOVES_WORK if out else Effect.HARMLESS,
             phase=Phase.DRAIN if out else Phase.UNDRAIN,
             repeatable=True,  # a hook that still runs is attached to

@@ -376,7 +376,7 @@ def _held(pod: Pod, budgets: _Budgets) -> str:
     own = budgets.covering(pod) if pod.status.phase != "Pending" else []
     if len(own) > 1:
         return f"cannot be evicted, because it has several budgets: {some([each.metadata.name for each in own])}"
-    return f"is held by its {own[0]}" if own and own[0].holds(pod) else ""
+    return f"is blocked by its {own[0]}" if own and own[0].holds(pod) else ""
 
 
 def _broken(pods: list[Pod], others: list[Pod], budgets: _Budgets, nodes: str) -> list[Blocker]:
@@ -391,4 +391,4 @@ def _broken(pods: list[Pod], others: list[Pod], budgets: _Budgets, nodes: str) -
     ]
     doubtful = sorted({pod.metadata.namespace for pod in healthy} & budgets.unreadable.keys())
     texts += [f"the budget {each}/{budgets.unreadable[each]} is not understood" for each in doubtful]
-    return [Blocker(f"{text}; a drain moves its pods first") for text in texts]
+    return [Blocker(f"{text}; a drain will move its pods first") for text in texts]

@@ -107,13 +107,13 @@ class PlasmaVmc:
         found = {}
         for node in nodes:
             if node in listed.unknown:
-                found[node] = Preview(notes=(f"{node}: its VMs are not known: {listed.unknown[node]}",))
+                found[node] = Preview(notes=(f"{node}: its VMs are unknown: {listed.unknown[node]}",))
                 continue
             placement = await self._place(node, listed, together)
             lines = [f"no other node can take VM {vm.id}: {why}" for vm, why in placement.homeless]
             lines += [f"{node}: {why}" for why in (_placeless(listed),) if why]
             moved = Work(len(placement.moves), "VM", tuple(sorted({move.target for move in placement.moves})))
-            details = tuple(f"VM {_name(move.vm)} goes to {move.target}" for move in placement.moves)
+            details = tuple(f"VM {_name(move.vm)} moves to {move.target}" for move in placement.moves)
             found[node] = Preview((moved,) if moved.count else (), tuple(lines), details)
         return found
 
@@ -129,9 +129,9 @@ class PlasmaVmc:
                 return done
             begun = next((Move(vm, vm.target) for vm in left if vm.target), None)  # before the engine restarted
             move = begun or await self._next(node, listed)
-            done += (f"VM {_name(move.vm)} goes to {move.target}", *(() if begun else await self._ask(node, move)))
+            done += (f"VM {_name(move.vm)} moves to {move.target}", *(() if begun else await self._ask(node, move)))
         self._move, self._since = move, time.monotonic()
-        self._progress = f"{move.vm.id} is on its way from {node} to {move.target}"
+        self._progress = f"{move.vm.id} is migrating from {node} to {move.target}"
         return done
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
@@ -158,7 +158,7 @@ class PlasmaVmc:
         not documented, so they do not prove that it is empty."""
         if node in listed.unknown:
             if not await self._stopped_empty(node):
-                raise WorkloadError(f"its VMs are not known: {listed.unknown[node]}", id=_FAILED, lasting=True)
+                raise WorkloadError(f"its VMs are unknown: {listed.unknown[node]}", id=_FAILED, lasting=True)
             return []
         capacity = await vms.read_capacities(self._clients, (node,))
         running = capacity[0].running if capacity else None

@@ -27,7 +27,7 @@ def with_drain(plan: NodePlan, vms: Preview | None, clusters: Iterable[WorkloadF
     moves, notes, details = list(vms.moves), [*plan.notes, *vms.notes], [*plan.details, *vms.details]
     for facts in (each for each in clusters if not each.problem):  # the guard says that
         if facts.cordoned and not facts.ours:
-            notes.append(f"{node}: {facts.service}: {facts.summary}; that stays as it is")
+            notes.append(f"{node}: {facts.service}: {facts.summary}; that will not change")
         else:
             details.append(f"{node}: {facts.service}: {facts.summary}")
         notes += [f"{node}: {item}" for item in facts.work[:2]]

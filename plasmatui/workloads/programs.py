@@ -147,7 +147,7 @@ class Programs:
                 ran = await run_local(argv, env, take, stdin=stdin, most=MAX_BYTES + 1)
         except TimeoutError:
             text = f"{self._service.name}: {shown(argv)} timed out after {TIMEOUT:g} s"
-            raise WorkloadError(text, "Check that the cluster's servers run and can be reached.") from None
+            raise WorkloadError(text, "Check that the cluster's servers are running and reachable.") from None
         except CommandError:
             raise self._missing(argv[0]) from None
         return Completed(ran.code, ran.out, bytes(errors), int(len(ran.out) > MAX_BYTES))

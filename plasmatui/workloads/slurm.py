@@ -120,8 +120,8 @@ class Slurm:
         self._jobs = Reading(self._read_jobs)
 
     def steps(self, node: str) -> tuple[Step, Step]:
-        text = f"Drain it in {self.name} and wait for the end of its jobs"
-        out = (text, self._programs.shown(*_drain(node)), "no job runs on it")
+        text = f"Drain it in {self.name} and wait for its jobs to finish"
+        out = (text, self._programs.shown(*_drain(node)), "no job is running on it")
         return cluster_steps(self._service, out, self._programs.shown(*_resume(node)))
 
     async def status(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
@@ -138,7 +138,7 @@ class Slurm:
         """Refuse to kill jobs. All nodes may be drained together: jobs then wait in the queue."""
         found = {node: known(facts) for node, facts in (await self.status(sorted(nodes))).items()}
         return tuple(
-            Blocker(f"{node} runs {some(facts.work, 1)}; a drain waits for its jobs", lasting=True)
+            Blocker(f"{node} is running {some(facts.work, 1)}; a drain will wait for its jobs", lasting=True)
             for node, facts in found.items()
             if abrupt and facts.ready and facts.count
         )

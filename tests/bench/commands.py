@@ -140,7 +140,7 @@ def _start(report):
         inventory.write_text("version: 1\ncluster: {name: lab}\nnodes: {'node[0001-1000]': {}}\n")
         tab = {"_PLASMATUI_COMPLETE": "bash_complete", "XDG_CACHE_HOME": directory}
         for name, argv, more, expected in (
-            ("--help", ["--help"], {}, "Every day"),
+            ("--help", ["--help"], {}, "Everyday use"),
             ("completion of a command", [], tab | {"COMP_WORDS": "plasmatui dr", "COMP_CWORD": "1"}, "drain"),
             (
                 "completion among 1000 nodes",

@@ -177,7 +177,7 @@ async def test_one_pen(rig: Rig) -> None:
     assert "took the console from anna on pts/1" in texts
     assert "sent a serial break" in texts
     assert not any("secret" in text for text in texts), "what was typed may be a password"
-    assert any("ben (pts/2) is typing on the console" in line.text for line in rig.lines)
+    assert any("ben (pts/2) opened the console for input" in line.text for line in rig.lines)
 
 
 async def test_the_pen_goes_with_its_client(rig: Rig) -> None:

@@ -54,7 +54,9 @@ async def test_an_engine_at_work_ends_only_when_forced(start: Start) -> None:
     async with await running.client() as client:
         await client.ask(wire.StartOrder(PowerOrder(PowerAction.ON), ("n1",)))
         refused = await ask(running.paths.socket, End(user="anna"))
-        assert refused.refused == "operation 1 is running. Wait for its end, or add --force to stop the engine anyway"
+        assert (
+            refused.refused == "operation 1 is running. Wait for it to finish, or add --force to stop the engine anyway"
+        )
         assert not running.engine.stopped.is_set()
         assert (await ask(running.paths.socket, End(force=True, user="anna"))).refused == ""
         assert running.engine.stopped.is_set()
@@ -63,7 +65,7 @@ async def test_an_engine_at_work_ends_only_when_forced(start: Start) -> None:
 async def test_a_client_of_another_version_names_the_engine(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
     running = await start(1)
     monkeypatch.setattr("plasmatui.client.connection.wire.Hello", lambda _, *more: Hello(99, *more))
-    with pytest.raises(OtherVersionError, match="End it with plasmatui engine stop") as caught:
+    with pytest.raises(OtherVersionError, match="Stop it with plasmatui engine stop") as caught:
         await EngineClient.connect(running.paths.socket, kind="cli")
     assert caught.value.engine == Engine(__version__, wire.PROTOCOL, os.getpid())
 

@@ -156,7 +156,7 @@ async def test_what_changes_is_seen_and_is_over_again(start: Start, inventory: I
     assert findings(running, "n2") == {}
     cluster.leader = "n2"
     await until(lambda: store.groups[0].leader == "n2")
-    assert any(line.text == "chainfire: n2 leads, before it was n1" for line in store.events)
+    assert any(line.text == "chainfire: n2 is the leader, previously n1" for line in store.events)
     cluster.bad["n3"] = "certificate-expired"
     await until(lambda: "certificate-expired" in findings(running, "n3"))
     assert store.states["n3"].health is Health.UNKNOWN

@@ -81,8 +81,8 @@ BREAK, SILENT = wire.UnlockNodes(("n1",), break_lock=True), CoordinationError("i
     [
         (ANNA, UNLOCK, "", None, "anna unlock: done"),
         (ANNA, LOCK, "", "anna", "anna lock: done"),
-        (BEN, UNLOCK, "locked", "anna", "ben an act on it: refused"),
-        (BEN, LOCK, "locked", "anna", "ben an act on it: refused"),
+        (BEN, UNLOCK, "locked", "anna", "ben an action on it: refused"),
+        (BEN, LOCK, "locked", "anna", "ben an action on it: refused"),
         (ADMIN, BREAK, "", None, "root break the lock: done"),
         (BEN, wire.UnlockNodes(("n2",)), "", "anna", ""),
         (ANNA, wire.LockNodes(("n1",), " "), "refused", "anna", ""),

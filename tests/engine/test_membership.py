@@ -332,7 +332,7 @@ async def test_a_refusal_names_the_operation_that_has_the_other_voter(guard: Quo
     cluster.dead = {"n5"}
     assert await guard.enter("n1", 6, override=False) is None
     refused, *_ = await guard.look(frozenset({"n2"}))
-    assert "Operation 6 works on n1. Wait for its end with `plasmatui ops follow 6`. To force it" in refused
+    assert "Operation 6 is running on n1. Wait for it to finish with `plasmatui ops follow 6`. To force it" in refused
 
 
 async def test_what_was_taken_up_from_a_dead_engine_is_not_overtaken(guard: QuorumGuard) -> None:

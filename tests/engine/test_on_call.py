@@ -136,7 +136,7 @@ async def test_a_supply_is_told_as_it_gets_worse_is_pulled_and_is_silenced(site,
     del machine.sensors["PS2"]
     await site.restart()
     assert await site.told(200) == [["PROBLEM n001: part-failed"]]
-    assert "is gone" in site.messages[-1]
+    assert "no longer present" in site.messages[-1]
     site.edit(ignored="PS2")
     site.machines.recall()
     assert await site.told(200) == [["SILENCED n001: part-failed PS2"]]

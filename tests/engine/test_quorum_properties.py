@@ -487,7 +487,7 @@ async def test_the_first_provisioning_of_machines_that_are_off_is_not_refused(un
     assert await unseen.guard.enter("n3", 1, override=False) is None
 
 
-@pytest.mark.parametrize(("power", "words"), [(Power.ON, "n3 is on"), (Power.UNKNOWN, "its power is not known")])
+@pytest.mark.parametrize(("power", "words"), [(Power.ON, "n3 is on"), (Power.UNKNOWN, "its power is unknown")])
 async def test_a_voter_that_may_run_an_unseen_cluster_keeps_all_from_being_taken(
     unseen: Unseen, power: Power, words: str
 ) -> None:
@@ -530,7 +530,7 @@ async def test_a_bmc_that_hangs_leaves_the_power_unknown(unseen: Unseen, monkeyp
         raise AssertionError
 
     monkeypatch.setattr("plasmatui.engine.health.undeclared.POWER_LIMIT", 0.01)
-    assert await UndeclaredMembers(NodeState, hang).others(("n1",)) == ("n1 may be on: its power is not known",)
+    assert await UndeclaredMembers(NodeState, hang).others(("n1",)) == ("n1 may be on: its power is unknown",)
 
 
 async def test_workloads_are_still_asked_about_a_machine_whose_firmware_found_nothing_to_boot() -> None:

@@ -33,7 +33,7 @@ async def busy(lab):
 async def test_each_refusal_names_its_reason_and_changes_nothing(busy):
     for request, reason in (
         (wire.ReleaseOperation(2, "n3", "stop"), "operation 2 has no node n3"),
-        (wire.ReleaseOperation(2, "n1", "stop"), "n1 waits for no answer"),
+        (wire.ReleaseOperation(2, "n1", "stop"), "n1 is not waiting for an answer"),
         (wire.ReleaseOperation(2, "n2", "maybe"), "takes one of these answers: continue, stop"),
         (wire.ReleaseOperation(1), "operation 1 is not running"),
         (wire.ReleaseOperation(9), "there is no operation 9"),
@@ -80,4 +80,4 @@ async def test_an_operation_that_only_the_journal_has_is_still_known(busy, monke
 @pytest.mark.parametrize(("order", "unknown"), [(UnknownOrder("melt"), ""), (OFF, "a step")])
 def test_an_operation_of_another_version_is_not_tried_again(order, unknown):
     record = OperationRecord(1, order, "", "", 0.0, OperationState.FAILED, (NodeRecord("n1"),), Pace(), unknown=unknown)
-    assert "cannot be tried again" in order_again(record)
+    assert "cannot be retried" in order_again(record)

@@ -459,7 +459,7 @@ async def test_orderly_shutdown(start: Start) -> None:
     async with await again.client() as second:
         events = await second.ask(wire.ListEvents())
         assert isinstance(events, wire.Events)
-        assert any("engine stops" in line.text for line in events.events)
+        assert any("engine stopping" in line.text for line in events.events)
         opened = await second.ask(wire.ConsoleOpen("n1"))
         assert isinstance(opened, wire.ConsoleOpened)
         assert opened.data == b"last words"

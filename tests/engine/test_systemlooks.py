@@ -113,7 +113,7 @@ def findings(store: Store, node: str) -> list[str]:
     [
         (OLD, OLD, "", []),
         (NEW, NEW, "kernel or initrd needs a reboot", []),
-        (OLD, NEW, "the next boot starts a different system", ["generation-drift"]),
+        (OLD, NEW, "the next boot will start a different system", ["generation-drift"]),
         (NEW, OLD, "on trial", ["generation-drift"]),
     ],
 )

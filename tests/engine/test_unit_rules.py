@@ -55,7 +55,7 @@ def test_trouble_raises_an_alert_once_it_has_outlasted_the_grace(readings):
 def test_good_run_ends_a_series_of_crashes():
     node = Node()
     assert [node.read(0, job()), node.read(60, job(3))] == ["", WARNING]
-    assert node.known.faults[0].text == "job crashes, and systemd restarts it"
+    assert node.known.faults[0].text == "job keeps crashing, and systemd is restarting it"
     assert (node.read(70, job(4), lambda _: Endings(has_good_run=True)), node.history.recheck) == ("", None)
 
 

@@ -15,4 +15,4 @@ async def test_command_says_what_its_order_waits_for(command, start):
     await until(lambda: len(running.engine._runner.running) == 2)
     gate.set()
     code, output = await waiting
-    assert (code, "n1 waits for operation 1" in output) == (0, True), output
+    assert (code, "n1 is waiting for operation 1" in output) == (0, True), output

@@ -115,7 +115,7 @@ async def test_what_another_version_began_is_held_until_a_person_decides(
     async with await running.client() as client:
         held = await shown(client)
         assert (held.state, held.nodes[0].state, held.nodes[1].state) == (HELD, HELD, OperationState.DONE)
-        assert held.held.startswith("begun by plasmatui 9.1; this version cannot continue it: ")
+        assert held.held.startswith("started by plasmatui 9.1; this version cannot continue it: ")
         assert why in held.held
         assert [step.text for step in held.nodes[0].steps] == ["Wipe", ""]
         assert any("see plasmatui ops show 1" in notice for notice in client.welcome.notices)

@@ -166,7 +166,7 @@ def test_followers_that_do_not_reach_each_other_keep_their_leader(etcd):
         assert "ok node-reach" in plasmatui.ok("check --online --only node-reach --only node-load")
         etcd.rack[one].cut(other)
 
-        assert f"{one} does not reach {other}:2380" in plasmatui.refused(f"power off {leader} --yes")
+        assert f"{one} cannot reach {other}:2380" in plasmatui.refused(f"power off {leader} --yes")
         plasmatui.ok(f"power off {one} --plan")
         assert (
             f"{one}: no connection to {other}:2379 (kv): timed out"

@@ -54,7 +54,7 @@ def test_not_ready_nodes_foreign_cordons_and_pods_are_shown(kube, plasmatui):
     assert "cordoned by kubectl" in plasmatui.ok("nodes n2")
     facts = plasmatui.workload("n1", "kubernetes")
     assert (facts["ready"], facts["cordoned_by"], facts["count"]) == (True, None, 1)
-    assert facts["work"][0].endswith("is held by its budget default/db (3 healthy, 3 needed)")
+    assert facts["work"][0].endswith("is blocked by its budget default/db (3 healthy, 3 needed)")
     metrics = kube.rack.must("curl -s http://127.0.0.1:9108/metrics")
     assert 'plasmatui_workload_nodes{service="kubernetes",state="not-ready"} 1.0' in metrics
     assert 'plasmatui_workload_cordoned{by="others",service="kubernetes"} 1.0' in metrics
@@ -148,7 +148,7 @@ def test_a_refused_login_is_named_with_its_remedy_and_is_never_safe(kube, plasma
 def test_a_drain_that_a_budget_blocks_names_it_and_reboots_nothing(kube, plasmatui):
     kube.app("db", 3, available=3)
     plasmatui.change(services={"kubernetes": {"timeout": "1s"}})
-    held, boots = "is held by its budget default/db (3 healthy, 3 needed)", kube.rack["n1"].boots
+    held, boots = "is blocked by its budget default/db (3 healthy, 3 needed)", kube.rack["n1"].boots
     assert held in plasmatui.ok("drain n1 --plan")
 
     failed = plasmatui("reboot n1 --yes")
@@ -166,7 +166,7 @@ def test_a_pod_that_crashes_or_has_two_budgets_is_named_with_them(kube, plasmatu
     kube.rack.must(f"kubectl patch pod {name} --subresource status --type merge -p '{CRASHED}'")
     until(lambda: kube.get(f"{BUDGETS}/db")["status"]["currentHealthy"] == 2, "the budget to miss the pod")
 
-    assert f"{name} is held by its budget default/db (2 healthy, 3 needed)" in plasmatui.ok("drain n1 --plan")
+    assert f"{name} is blocked by its budget default/db (2 healthy, 3 needed)" in plasmatui.ok("drain n1 --plan")
     eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})
     evict = f"kubectl create --raw /api/v1/namespaces/default/pods/{name}/eviction -f -"
     assert "TooManyRequests" in kube.rack.run(evict, stdin=eviction).err
@@ -182,7 +182,7 @@ def test_a_rolling_reboot_keeps_the_budget_and_a_foreign_cordon(kube, plasmatui)
     kube.stuck.add("db")
     kube.least["db"] = 3
     events = len(kube.rack.events())
-    held = "is held by its budget default/db (2 healthy, 2 needed)"
+    held = "is blocked by its budget default/db (2 healthy, 2 needed)"
 
     with Screen(plasmatui) as screen:
         screen.reboot("n[1-3]")

@@ -67,7 +67,7 @@ def test_jobs_and_foreign_drains_are_shown(rack, plasmatui):
     facts = plasmatui.workload("n3", "slurm")
     assert facts["count"] == 1
     assert facts["work"][0].startswith(f"job {job} of root until 2")
-    assert f"n1 runs job {job}" in plasmatui.refused("power off n1 --yes")
+    assert f"n1 is running job {job}" in plasmatui.refused("power off n1 --yes")
 
 
 def test_other_states_are_shown_and_survive_a_drain(rack, plasmatui):

@@ -83,7 +83,7 @@ def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
         "Firmware": "" if lab.setup.uefi else "bios",
         "May this host answer DHCP": "",
         "Interface that": "",
-        r"at first sight\?": "",
+        r"on first use\?": "",
         r"Install them here\?": "n",
         r"as root\?": "",
     }

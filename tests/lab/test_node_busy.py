@@ -68,10 +68,10 @@ def test_only_real_work_blocks_a_reboot(container):
     assert blockers() == [
         '"backup" holds a shutdown inhibitor with the reason "copy".',
         '"flash" holds a shutdown inhibitor with the reason "é "a" b".',
-        "A package manager is at work: dpkg holds /var/lib/dpkg/lock.",
-        "A package manager is at work: flock holds /run/nixos/switch-to-configuration.lock.",
-        "A package manager is at work: nixos-upgrade.service is running.",
-        "A package manager is at work: zypper holds /run/zypp.pid.",
+        "A package manager is running: dpkg holds /var/lib/dpkg/lock.",
+        "A package manager is running: flock holds /run/nixos/switch-to-configuration.lock.",
+        "A package manager is running: nixos-upgrade.service is running.",
+        "A package manager is running: zypper holds /run/zypp.pid.",
     ]
     for command in ("systemctl reboot", "systemctl reboot --check-inhibitors=no"):  # the node has no polkit
         refused = container.lab.run(*SSH, command)

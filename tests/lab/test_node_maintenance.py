@@ -177,7 +177,7 @@ def test_reboot_waits_for_apt_and_for_an_inhibitor_unless_that_is_overridden(con
     container.ssh(SLOW_UPGRADE)
     boot = container.boot_id()
     assert container.order("reboot", "--settle", "10", "--detach") == 0
-    container.lab.wait_for(lambda: waits_for("A package manager is at work"), "the wait for apt")
+    container.lab.wait_for(lambda: waits_for("A package manager is running"), "the wait for apt")
     container.ssh(INHIBIT + "touch /run/go")
     container.lab.wait_for(lambda: waits_for("inhibitor") and not waits_for("package"), "the wait for the inhibitor")
     assert container.boot_id() == boot

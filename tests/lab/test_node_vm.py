@@ -155,7 +155,7 @@ def test_panic_without_a_console_is_named_from_pstore_and_only_for_its_own_boot(
     assert vm.plasmatui("engine", "stop") == 0
     vm.ssh("journalctl --sync")
     faults = restart(lambda: lab.bmc.order("reset", "1"))
-    assert "the cause is not known" in faults
+    assert "the cause is unknown" in faults
     assert panic not in faults
     assert inbox.read_text().count(panic) == 1
     assert vm.succeeds("grep -r 'Kernel panic' /var/lib/systemd/pstore")

@@ -65,7 +65,7 @@ def test_deploy_signs_the_kernel_once_for_each_key_and_names_the_loader_to_insta
     shutil.copy(here / "http/ipxe/snponly.efi", here / "tftp")
     assert images_command(here, "deploy", here / "worker") == 0
     printed = capfd.readouterr()
-    assert ("was there already" in printed.out, "is not signed" in printed.err) == (True, False)
+    assert ("already published" in printed.out, "is not signed" in printed.err) == (True, False)
 
     write_inventory(here, "new", "new")
     assert images_command(here, "deploy", here / "worker") == 0

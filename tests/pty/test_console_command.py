@@ -148,7 +148,7 @@ def test_a_displaced_user_types_again_after_the_other_has_gone(inventory: Path, 
         engine.call(lambda: engine.engine._consoles.stop_typing("node01", 999))
         assert term.read(LIMIT, b"press enter to type again"), bytes(term.output)
         term.send(b"the end of a line\r")
-        assert term.read(LIMIT, b"writing again"), bytes(term.output)
+        assert term.read(LIMIT, b"you can type again"), bytes(term.output)
         term.send(b"x" + PREFIX + b"c.")
         assert term.wait(LIMIT) == 0
     assert engine.written == b"x"

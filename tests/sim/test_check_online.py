@@ -148,7 +148,7 @@ def test_a_healthy_rack_passes(rack: tuple[Site, PxeServer]) -> None:
     shown = check(made, "--only", "quorum-margin", "--only", "tftp-loaders")
     assert shown.code == 0
     assert "+ ok      tftp-loaders" in shown.out
-    assert "3 loaders came" in shown.out
+    assert "3 loaders downloaded" in shown.out
 
 
 @privileged
@@ -181,12 +181,12 @@ def test_faults_are_named_with_what_to_do(rack: tuple[Site, PxeServer]) -> None:
             "efi-x64: ipxe.efi is an EFI application for efi-ia32",
             "pxe.loaders.efi-x64",
         ),
-        "http-kernel": ("failed", "worker/bzImage is no Linux kernel", "publish the image of worker"),
+        "http-kernel": ("failed", "worker/bzImage is not a Linux kernel", "publish the image of worker"),
         "http-initrd": ("failed", "HTTP 404", "ls -l"),
         "http-script": ("warning", "MAC address is not in the boot script", "plasmatui render"),
-        "secrets-modes": ("failed", "open to others (mode 0644)", "chmod 600"),
+        "secrets-modes": ("failed", "accessible to other users (mode 0644)", "chmod 600"),
         "secrets-certificates": ("warning", "cannot be compared", "certs issue node02"),
-        "secrets-present": ("failed", "cluster-config.json is not there", "first-boot"),
+        "secrets-present": ("failed", "cluster-config.json is missing", "first-boot"),
         "boot-override": ("failed", "node05: it boots from the network every time", "bootdev none node05"),
         "service-expiry": ("failed", "it ended", "certs rotate node02"),
         "service-chain": ("failed", "it has expired", "certs issue node02"),

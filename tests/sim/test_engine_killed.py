@@ -49,7 +49,7 @@ def test_consoles_of_a_dead_engine_are_taken_back_at_once() -> None:
         rack.consoles_open(2)
         events = operator.ask(wire.ListEvents("node02"))
         assert isinstance(events, wire.Events)
-        assert any("console connected again" in line.text for line in events.events)
+        assert any("console reconnected" in line.text for line in events.events)
 
 
 def test_an_engine_killed_again_before_it_is_back_at_the_wipe_does_not_wipe_twice() -> None:
@@ -90,4 +90,4 @@ def test_a_host_that_stood_still_is_not_taken_for_a_broken_node() -> None:
         ]
         events = operator.ask(wire.ListEvents())
         assert isinstance(events, wire.Events)
-        assert any("this host stood still for " in line.text for line in events.events)
+        assert any("this host was frozen for " in line.text for line in events.events)

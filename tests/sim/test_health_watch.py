@@ -162,4 +162,4 @@ async def test_another_leader(watched: Watched) -> None:
     await until(lambda: raft.leader not in (None, old))
     await watched.look()
     assert watched.group("chainfire").leader == raft.leader
-    assert any(f"chainfire: {raft.leader} leads" in line.text for line in watched.store.events)
+    assert any(f"chainfire: {raft.leader} is the leader" in line.text for line in watched.store.events)

@@ -51,7 +51,7 @@ def test_a_node_that_is_taken_out_while_it_is_installed(rack: Site, operator: Op
     number = operator.start(ProvisionOrder(), "node05")
     operator.wait(number, "its boot", lambda record: step_of(record.nodes[0], "wait-on") is not None)
     said = edit(rack, "node05", remove=True)
-    assert f"node05: not in the inventory any more; operation {number} goes on with it as planned" in said
+    assert f"node05: not in the inventory any more; operation {number} will continue with it as planned" in said
     assert "node05" not in load(rack.inventory).nodes
     assert "node05" in operator.states()
     record = operator.ended(number)
@@ -65,7 +65,7 @@ def test_a_node_that_is_changed_while_it_is_installed(rack: Site, operator: Oper
     number = operator.start(ProvisionOrder(), "node06")
     operator.wait(number, "its boot", lambda record: step_of(record.nodes[0], "wait-on") is not None)
     said = edit(rack, "node06", mac="52:54:00:12:34:99", rack="r9")
-    assert f"node06: changed in the inventory; operation {number} goes on with it as planned" in said
+    assert f"node06: changed in the inventory; operation {number} will continue with it as planned" in said
     record = operator.ended(number)
     assert record.state is DONE, told(record)
 
@@ -87,7 +87,7 @@ def test_a_profile_that_changes_in_the_middle_of_a_drain(rack: Site, operator: O
     assert rack.inventory.read_text() != text
     try:
         read = rack.cli("engine", "reload")
-        assert f"node04: changed in the inventory; operation {number} goes on" in read.err
+        assert f"node04: changed in the inventory; operation {number} will continue" in read.err
         operator.ask(wire.ReleaseOperation(number))
         record = operator.ended(number)
         assert record.state is DONE, told(record)

@@ -214,4 +214,4 @@ def test_command_without_our_supervisor_also_makes_its_node_busy():
         assert scene.type("ssh NODE,NODE -y -- systemd-run --unit=plasmatui-run.service sleep 9000").code == 0
         number = scene.start("reboot NODE")
         scene.story.wait(60)
-        assert (scene.boots, "still runs" in scene.row(number).message) == (0, True), scene.told
+        assert (scene.boots, "still running" in scene.row(number).message) == (0, True), scene.told

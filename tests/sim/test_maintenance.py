@@ -85,7 +85,7 @@ def test_only_nodes_that_ask_for_it_after_the_command_reboot(rack):
     command = f"""{COUNT}; echo '$HOME "it" %n'; test ! -e /root/old || touch /run/reboot-required"""
     words = ("reboot", "node01,node02,node04", "--soak=1", "--if-needed", "--run", command)
     plan = rack.cli(*words, "--plan").out
-    assert "cannot be rolled back. It runs as root: echo once" in plan
+    assert "cannot be rolled back. It will run as root: echo once" in plan
     ran = rack.cli(*words, "-y")
     assert ran.code == 0, ran.out + ran.err
     assert (rebooted(rack), quorum_kept(rack)) == (["node02"], True)
@@ -255,7 +255,7 @@ def test_command_that_fails_on_the_canary_touches_no_second_node_and_only_a_pers
     step = next_step(rack, "node04")
     assert (step["kind"], step["then"]) == ("by-hand", "plasmatui ops retry 1")
     assert "no space left" in step["text"]
-    assert "runs the command again" in " ".join(rack.cli("ops", "retry", "1", "--plan").out.split())
+    assert "will run the command again" in " ".join(rack.cli("ops", "retry", "1", "--plan").out.split())
     for node in ("node04", "node05"):
         system_of(rack, node).files.put("/root/ok", b"")
     assert rack.cli("ops", "retry", "1", "-y").code == 0

@@ -58,7 +58,7 @@ def test_command_is_ended_at_its_timeout(site):
 
 @pytest.mark.parametrize(
     ("words", "code", "reason"),
-    [("ssh", 2, "No guard applies"), ("--read-only ssh -y", 4, "read-only"), ("ssh -y", 4, "is locked")],
+    [("ssh", 2, "No safety checks apply"), ("--read-only ssh -y", 4, "read-only"), ("ssh -y", 4, "is locked")],
 )
 def test_refused_command_reaches_no_node(site, monkeypatch, words, code, reason):
     if reason == "is locked":

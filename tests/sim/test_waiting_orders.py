@@ -187,7 +187,7 @@ def test_lock_stops_an_operation_that_has_not_touched_the_node(rack, operator, m
 
 def test_lock_says_that_a_touched_node_is_finished(rack, operator):
     reboot = at(operator, operator.start(REBOOT, NODE), "wait-system")
-    assert "and continues" in operator.ask(wire.LockNodes((NODE,), "hands inside")).notes[0]
+    assert "and will continue" in operator.ask(wire.LockNodes((NODE,), "hands inside")).notes[0]
     assert operator.ended(reboot).state is DONE
 
 

@@ -102,7 +102,7 @@ def test_a_job_that_outlasts_the_timeout_is_named_and_not_killed(operator, slurm
 
 def test_the_guard_refuses_a_busy_node_when_its_turn_has_come(operator, slurm):
     record = operator.run(RebootOrder(soak=1, drain=False), BUSY, IDLE)
-    assert f"{BUSY} runs job 7" in node_of(record, BUSY).message
+    assert f"{BUSY} is running job 7" in node_of(record, BUSY).message
     assert not slurm.rebooted(BUSY)
 
 
@@ -166,7 +166,7 @@ def test_override_of_a_silent_cluster_leaves_the_quorum_guard(rack, slurm, opera
     slurm.down = True
     off = PowerOrder(PowerAction.OFF)
     plan = operator.plan(off, "node01", IDLE)
-    assert "To override only this guard, add --override slurm." in plan.refused
+    assert "To skip only this check, add --override slurm." in plan.refused
     assert [plan.verdict.lets_one_pass(each) for each in ((), ("slurm",))] == [False, True]
     with pytest.raises(EngineError, match=r"\(slurm\), not 'quorum'"):
         operator.ask(start_request(plan, guards=("quorum",)))

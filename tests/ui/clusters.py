@@ -90,7 +90,7 @@ def cluster(size: int = 12) -> FakeWorld:
         system(
             "node03",
             next="25.11.2 (bbbbbb)",
-            drift="the next boot starts a different system from the one that runs now",
+            drift="the next boot will start a different system from the one running now",
         ),
         system("node05", failed=("smartd.service",)),
         system("node09", declared="25.11.2 (bbbbbb)", evaluated=NOW - 100),

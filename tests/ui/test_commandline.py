@@ -42,7 +42,7 @@ WRONG = [
     ("ops retry 1 -y", "Omit -y"),
     ("drain node01 -i other.yaml", "Omit -i"),
     ("power up node01", "'up' is not one of"),
-    ("bootdev pxe node01 --bios --uefi", "exclude each other"),
+    ("bootdev pxe node01 --bios --uefi", "cannot be used together"),
     ("bootdev floppy node01", "'floppy' is not one of"),
     ("console node[01-02]", "expected one node, found 2"),
     ("poewr on node01", "did you mean power"),

@@ -250,7 +250,7 @@ def test_each_plan_states_its_own_danger() -> None:
     assert rows(InstallOrder(), NodePlan("n1")) == [], "a retry that wipes nothing again"
     assert rows(DecommissionOrder(), NodePlan("n1")) == ["The disks keep their data."]
     for order in (RestoreOrder(), RecoverClusterOrder()):
-        assert "replaces the present data" in rows(order, NodePlan("n1"))[0]
+        assert "will replace the current data" in rows(order, NodePlan("n1"))[0]
 
 
 def test_a_sentence_about_some_nodes_has_them_as_its_subject() -> None:

@@ -199,7 +199,7 @@ async def test_hold_and_let_go_on(cockpit, no_guard) -> None:
 
 
 async def test_what_another_version_began_can_only_be_cancelled(cockpit, no_guard) -> None:
-    made, why = world(), "begun by plasmatui 9.1; this version cannot continue it"
+    made, why = world(), "started by plasmatui 9.1; this version cannot continue it"
     order = UnknownOrder("migrate")
     made.operations[7] = replace(install(), order=order, state=HELD, held=why, program="9.1", unknown="migrate")
     async with cockpit(made) as ui:

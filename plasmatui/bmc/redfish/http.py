@@ -423,7 +423,7 @@ class RedfishHttp:
     def _dropped(self, method: str, path: str) -> BmcError:
         if not self._answered:
             return BmcError("bmc-unreachable", f"{self.where}: it closes the connection without an answer")
-        unknown = "" if method == "GET" else "; whether it took effect is not known"
+        unknown = "" if method == "GET" else "; whether it took effect is unknown"
         return BmcError(
             "bmc-reset", f"{self.where}: the connection dropped during {method} {clean_line(path, 120)}{unknown}"
         )

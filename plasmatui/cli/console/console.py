@@ -15,13 +15,15 @@ from plasmatui.cli.settings import Settings
 
 @click.command()
 @click.argument("node", metavar="NODE", shell_complete=complete_node)
-@click.option("--read-only", "look_only", is_flag=True, help="Only read.")
-@click.option("--steal", is_flag=True, help="Take the console from whoever types on it, or holds the BMC's session.")
+@click.option("--read-only", "look_only", is_flag=True, help="Watch only; do not send keys.")
+@click.option(
+    "--steal", is_flag=True, help="Take the console from whoever is typing on it or holding the BMC's session."
+)
 @click.pass_obj
 def console(settings: Settings, node: str, look_only: bool, steal: bool) -> int:
     """Open a serial console in this terminal.
 
-    The keys ctrl-e c . leave it, ctrl-e c ? lists the others.
+    Press ctrl-e c . to exit, or ctrl-e c ? to list the other keys.
     """
     look_only = look_only or settings.read_only
     if look_only and steal:

@@ -130,7 +130,7 @@ class Session:
         self._at = opened.offset + len(opened.data)
         await self.output.write(self._filter.feed(opened.data))
         mode = "writing" if self._writing else "read-only"
-        keys = "; ctrl-e c . leaves, ctrl-e c ? lists keys" if self._interactive else ""
+        keys = "; ctrl-e c . exits, ctrl-e c ? lists keys" if self._interactive else ""
         await self._say(f"console of {self.node}: {_standing(opened.state)}, {mode}{keys}")
 
     async def _start_typing(self, steal: bool) -> None:
@@ -140,7 +140,7 @@ class Session:
             if error.problem.id not in ("pen-held", "read-only", "role", "locked"):
                 raise
             self._displaced = error.problem.id == "pen-held"
-            await self._say(f"{error.problem.message}; going on read-only")
+            await self._say(f"{error.problem.message}; continuing read-only")
         else:
             self._writing = True
             self._displaced = False
@@ -226,7 +226,7 @@ class Session:
         if self._writing and pen is not None and newer and pen.client != self.client.welcome.client:
             self._writing = False
             self._displaced = True
-            await self._say(f"{_holder(pen)} is typing now; going on read-only")
+            await self._say(f"{_holder(pen)} is typing now; continuing read-only")
 
     def _may_type_again(self) -> bool:
         return self._displaced and self._state().pen is None
@@ -236,7 +236,7 @@ class Session:
         a line whose beginning was dropped would reach the machine."""
         await self._start_typing(steal=False)
         if self._writing:
-            await self._say("writing again")
+            await self._say("you can type again")
 
     def _standing(self) -> str:
         return _standing(self._state())
@@ -272,7 +272,7 @@ class Session:
                     await self._type_again()
                 elif not self._told_read_only:
                     self._told_read_only = True
-                    await self._say("read-only: keys are not sent; ctrl-e c . or ctrl-c leaves")
+                    await self._say("read-only: keys are not sent; ctrl-e c . or ctrl-c exits")
             except EngineError as error:
                 if error.problem.id in ("pen-held", "read-only"):
                     self._displaced |= self._writing

@@ -46,16 +46,16 @@ class _OptionsAfterSet(click.Command):
 @click.command(cls=_OptionsAfterSet, context_settings={"allow_interspersed_args": False})
 @click.argument("node", metavar="SET", shell_complete=complete_node)
 @click.argument("command", metavar="[COMMAND]...", nargs=-1)
-@click.option("--show", is_flag=True, help="Print the ssh command for one node, and do not run it.")
+@click.option("--show", is_flag=True, help="Print the ssh command for one node instead of running it.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask before COMMAND runs on a set.")
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.option(
     "--timeout",
     type=click.IntRange(1, 86400),
     metavar="SECONDS",
-    help=f"End COMMAND after this time (default: {TIMEOUT} after its last input).",
+    help=f"Stop COMMAND after this time (default: {TIMEOUT} after its last input).",
 )
-@click.option("--break-lock", is_flag=True, help="Run COMMAND although somebody else has locked a node.")
+@click.option("--break-lock", is_flag=True, help="Run COMMAND even if someone else has locked a node.")
 @click.pass_obj
 def ssh(
     settings: Settings,
@@ -122,4 +122,4 @@ async def _report_end(settings: Settings, end: wire.ShellEnded) -> None:
         async with await running_engine(settings) as client:
             await client.ask(end)
     except (EngineError, EngineUnreachableError, Failure) as error:
-        note(f"warning: the audit lacks the end of this command: {error}")
+        note(f"warning: the result of this command is missing from the audit log: {error}")

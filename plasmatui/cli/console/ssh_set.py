@@ -46,10 +46,13 @@ def run_on_set(settings: Settings, request: wire.RunCommand, *, yes: bool, as_js
 
 
 def _confirm(request: wire.RunCommand) -> None:
-    text = f"This runs `{clean(request.command)}` on {fold(request.nodes)}. No guard applies, not even the quorum's."
+    text = (
+        f"This will run `{clean(request.command)}` on {fold(request.nodes)}. No safety checks apply, not even the "
+        "quorum guard."
+    )
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         raise Failure(USAGE, f"{text} There is no terminal to confirm it on", "add --yes before the command")
-    if not click.confirm(f"{text}\nGo on?", default=False, err=True):
+    if not click.confirm(f"{text}\nContinue?", default=False, err=True):
         raise Failure(FAILED, "not confirmed; nothing was done")
 
 
@@ -114,7 +117,7 @@ class _Run:
             async for result in client.stream(request):
                 self._results[result.node] = result
                 ended += result.has_ended
-                progress.show(f"{ended} of {len(request.nodes)} nodes have ended")
+                progress.show(f"{ended} of {len(request.nodes)} nodes have finished")
         finally:
             progress.clear()
 

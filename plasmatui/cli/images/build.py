@@ -112,8 +112,11 @@ def _trend(name: str, size: int, active: Manifest | None) -> str:
     if before is None or not before.size:
         return ""
     if before.size == size:
-        return ", as the active version"
-    return f", {100 * (size - before.size) / before.size:+.1f} % against the active version's {units.size(before.size)}"
+        return ", same as the active version"
+    return (
+        f", {100 * (size - before.size) / before.size:+.1f} % compared with the active version's "
+        f"{units.size(before.size)}"
+    )
 
 
 def _data(build: ProfileBuild, active: Manifest | None) -> dict[str, Any]:

@@ -115,7 +115,7 @@ def build(settings: Settings, profiles: tuple[str, ...], output: Path | None, as
 @_json
 @click.pass_obj
 def fetch(settings: Settings, profiles: tuple[str, ...], source: str, root: Path | None, as_json: bool) -> int:
-    """Download a ready NixOS installer and publish it. Needs no flake.
+    """Download a prebuilt NixOS installer and publish it. Needs no flake.
 
     Takes the netboot image of nix-community/nixos-images and adds the public half of the provisioning key. Without
     PROFILE, every node without its own image boots this installer.
@@ -253,7 +253,7 @@ def verify(settings: Settings, targets: tuple[str, ...], root: Path | None, as_j
 @images.command()
 @click.argument("sources", nargs=-1, metavar="[PROFILE|DIR]...")
 @click.option(
-    "--profile", default="", metavar="PROFILE", help="Profile of the image, if its directory does not say it."
+    "--profile", default="", metavar="PROFILE", help="Profile of the image, if its directory does not name one."
 )
 @click.option(
     "--keep", type=click.IntRange(1, 1000), metavar="N", default=5, show_default=True, help="Versions to keep."
@@ -318,7 +318,7 @@ def _deployed_json(done: list[Deployed]) -> dict[str, Any]:
 
 
 def _deployed_words(each: Any) -> str:
-    words = f"{each.version} {'was there already' if each.existed else 'published'}"
+    words = f"{each.version} {'already published' if each.existed else 'published'}"
     if each.active:
         words += f", active{f' (before: {each.before})' if each.before and each.before != each.version else ''}"
     return words + (f", removed {', '.join(each.removed)}" if each.removed else "")
@@ -364,7 +364,7 @@ def _sources(settings: Settings, sources: tuple[str, ...]) -> list[Path]:
 @_json
 @click.pass_obj
 def activate(settings: Settings, version: str, root: Path | None, as_json: bool) -> int:
-    """Let machines of its profile boot VERSION from now on."""
+    """Make VERSION the image that machines of its profile boot."""
     _writable(settings)
     from plasmatui.pxe.images.publishing import activate as switch
 
@@ -381,7 +381,7 @@ def activate(settings: Settings, version: str, root: Path | None, as_json: bool)
 @_json
 @click.pass_obj
 def rollback(settings: Settings, profile: str, root: Path | None, as_json: bool) -> int:
-    """Let machines of PROFILE boot the previous version."""
+    """Roll the image of PROFILE back to the previous version."""
     _writable(settings)
     from plasmatui.pxe.images.publishing import rollback as switch_back
 

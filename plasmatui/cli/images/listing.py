@@ -76,7 +76,7 @@ def print_versions(versions: Sequence[Version], booted: Booted | None, nodes: in
         rows.append([version.name, words.active, words.kernel, words.initrd, *seconds, words.age, words.revision, by])
     result(table(header, rows))
     if "" in users:
-        note(f"plasmatui: it is not known which image these nodes booted last: {fold(users[''])}")
+        note(f"plasmatui: cannot tell which image these nodes booted last: {fold(users[''])}")
 
 
 def _seconds(size: int, rate: int) -> str:

@@ -28,7 +28,7 @@ def told() -> Iterator[None]:
         raise Failure(FAILED, str(error), error.hint) from None
     except OSError as error:
         raise Failure(
-            FAILED, f"{error.filename}: {error.strerror}", "run the command as a user who has the permission"
+            FAILED, f"{error.filename}: {error.strerror}", "run the command as a user with the necessary permissions"
         ) from None
 
 

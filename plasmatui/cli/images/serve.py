@@ -69,7 +69,7 @@ def _store_options(function: F) -> F:
         type=_DIRECTORY,
         metavar="DIR",
         envvar=["BOOTCFG_IMAGES_PATH", "MATCHBOX_ASSETS_PATH"],
-        help="Files to serve below /images/, /assets/ and /boot/.",
+        help="Files to serve under /images/, /assets/ and /boot/.",
     )
     return _data_option(images(function))
 
@@ -91,7 +91,7 @@ def _file_option(flag: str, default: str, text: str) -> Callable[[F], F]:
 @_store_options
 @click.option("--log-file", type=click.Path(path_type=Path, dir_okay=False), metavar="FILE", help="Access log.")
 @click.option("--once", is_flag=True, help="With a data path: let installed machines boot from their disks.")
-@click.option("--web-ssl", is_flag=True, envvar="MATCHBOX_WEB_SSL", help="Speak HTTPS instead of HTTP.")
+@click.option("--web-ssl", is_flag=True, envvar="MATCHBOX_WEB_SSL", help="Serve HTTPS instead of HTTP.")
 @_file_option("--web-cert-file", "/etc/matchbox/ssl/server.crt", "The certificate for HTTPS")
 @_file_option("--web-key-file", "/etc/matchbox/ssl/server.key", "The key for HTTPS")
 @click.option(
@@ -166,11 +166,11 @@ def _serve(
     pxe = source.inventory.pxe if isinstance(source, InventorySource) else None
     if web_ssl is not None and pxe is not None and (pxe.builtin or pxe.boot_service or pxe.https):
         hint = "set pxe.https in the inventory instead, so that DHCP, nginx and the boot scripts agree"
-        raise Failure(USAGE, "--web-ssl does not go with the built-in servers, pxe.boot_service or pxe.https", hint)
+        raise Failure(USAGE, "--web-ssl cannot be used with the built-in servers, pxe.boot_service or pxe.https", hint)
     if isinstance(source, InventorySource) and pxe is not None and pxe.builtin:
         if address or log_file:
             hint = f"set pxe.interface and pxe.http_port in the inventory; the logs are in {pxe.directory}"
-            raise Failure(USAGE, f"--address and --log-file do not go with `pxe.dhcp: {pxe.dhcp}`", hint)
+            raise Failure(USAGE, f"--address and --log-file cannot be used with `pxe.dhcp: {pxe.dhcp}`", hint)
         interface, log_file = pxe.interface, builtin.log_file(pxe, "http")
         supervisor = Supervisor(source, Offers(_state_path(store)), log).run
     host, port = _address(address or listening)
@@ -387,7 +387,7 @@ class _Explanation:
         for number, step in enumerate(self.steps, 1):
             result(clean(f"{number:3}. {step}"))
         if self.script is None:
-            result("\n/ipxe answers 404: the machine continues its next boot device")
+            result("\n/ipxe answers 404: the machine continues with its next boot device")
         else:
             result(f"\n/ipxe answers by {clean(self.rule)}:\n")
             verbatim(clean_text(self.script).rstrip("\n"))
@@ -402,7 +402,11 @@ def _explain(store: Store, source: Source, files: Images | None, query: Query) -
         steps += [_about_file(files, path) for path in (choice.boot.kernel, *choice.boot.initrd)]
     since = _left_to_disk(store, source, query.mac)
     if since is not None:
-        why = f"is installed since {units.moment(since)}" if since else "is not pending, and no operation boots it"
+        why = (
+            f"has been installed since {units.moment(since)}"
+            if since
+            else "is not pending, and no operation is booting it"
+        )
         steps.append(f"{query.mac} {why}, so it boots from its disk")
     script = source.script(query, Terms(installed="" if since is None else units.moment(since)))
     return _Explanation(source.kind, choice.rule, tuple(steps), script, tuple(source.problems))
@@ -462,7 +466,7 @@ def states(store: Store, data: Path | None, as_json: bool) -> int:
 @click.argument("machines", nargs=-1, required=True, metavar="MAC|SET...", shell_complete=complete_set)
 @click.pass_obj
 def pending(store: Store, data: Path | None, machines: tuple[str, ...]) -> int:
-    """Let machines boot from the network, to be installed (again)."""
+    """Make machines boot from the network for a (re)install."""
     return _say(store.with_own(data, None), machines, "pending")
 
 
@@ -471,7 +475,7 @@ def pending(store: Store, data: Path | None, machines: tuple[str, ...]) -> int:
 @click.argument("machines", nargs=-1, required=True, metavar="MAC|SET...", shell_complete=complete_set)
 @click.pass_obj
 def installed(store: Store, data: Path | None, machines: tuple[str, ...]) -> int:
-    """Let machines boot from their disks."""
+    """Make machines boot from their disks."""
     return _say(store.with_own(data, None), machines, "installed")
 
 

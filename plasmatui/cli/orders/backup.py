@@ -46,7 +46,7 @@ backup.add_command(order_command(BackupOrder, _SET))
 def list_(settings: Settings, directory: Path | None, as_json: bool) -> int:
     """List the backups in DIR, oldest first. Does not read the archives; see verify.
 
-    Default of DIR: the directory `backups` beside the inventory.
+    DIR defaults to the directory `backups` beside the inventory.
     """
     place = _place(settings, directory)
     rows: list[tuple[str, ...]] = []
@@ -68,7 +68,7 @@ def list_(settings: Settings, directory: Path | None, as_json: bool) -> int:
     if as_json:
         print_json({"backups": values})
     elif rows:
-        result(table(("BACKUP", "BEGUN", "NODES", "SIZE", "STATE"), rows))
+        result(table(("BACKUP", "STARTED", "NODES", "SIZE", "STATE"), rows))
     else:
         note(clean(f"there is no backup in {place}"))
     return DONE if not wrong else FAILED if wrong == len(values) else SOME_FAILED
@@ -82,7 +82,7 @@ def verify(settings: Settings, directory: Path | None, as_json: bool) -> int:
     """Verify the backup in DIR by reading it completely.
 
     Compares checksums, reads the archives, and checks that their files stay inside the target directory. If DIR
-    contains several backups, verifies all. Default of DIR: the directory `backups` beside the inventory.
+    contains several backups, verifies all. DIR defaults to the directory `backups` beside the inventory.
     """
     from plasmatui.backups.verify import verify_backup
 
@@ -108,7 +108,7 @@ def verify(settings: Settings, directory: Path | None, as_json: bool) -> int:
     if as_json:
         print_json({"backups": seen})
     else:
-        result("\n".join(clean(each["error"] or f"{each['path']}: whole, {each['members']} members") for each in seen))
+        result("\n".join(clean(each["error"] or f"{each['path']}: intact, {each['members']} members") for each in seen))
     return DONE if not wrong else FAILED if wrong == len(seen) else SOME_FAILED
 
 

@@ -93,8 +93,8 @@ def waits(record: OperationRecord) -> list[str]:
             behind.setdefault(node.behind, []).append(node.node)
     return [
         (
-            f"plasmatui: {fold(nodes)} {'waits' if len(nodes) == 1 else 'wait'} for operation {number}. To end that "
-            f"operation, run `plasmatui ops cancel {number}`."
+            f"plasmatui: {fold(nodes)} {'is' if len(nodes) == 1 else 'are'} waiting for operation {number}. To cancel "
+            f"that operation, run `plasmatui ops cancel {number}`."
         )
         for number, nodes in behind.items()
     ]
@@ -137,9 +137,9 @@ def progress(record: OperationRecord) -> str:
 
 def _doing(node: NodeRecord) -> str:
     if not node.steps:
-        return f"{node.node} begins"
+        return f"{node.node} started"
     step = node.steps[-1]
     phases = [each.phase for each in node.phases]
     at = f" {step.phase} [{phases.index(step.phase) + 1}/{len(phases)}]" if step.phase in phases else ""
-    usual = f" of usually {units.duration(step.usual)}" if step.usual else ""
+    usual = f" (usually {units.duration(step.usual)})" if step.usual else ""
     return f"{node.node}{at} {units.duration(time.time() - step.begin)}{usual}: {clean(doing(step) or step.text)}"

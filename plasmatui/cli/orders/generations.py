@@ -21,7 +21,7 @@ from plasmatui.model.words import without_node
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def generations(settings: Settings, node_set: str, as_json: bool) -> int:
-    """List the generations of the systems of SET, newest first.
+    """List the system generations of SET, newest first.
 
     Reads them from the nodes over SSH.
     """

@@ -22,6 +22,6 @@ def wants_new_packages(plan: Plan, options: OrderOptions) -> bool:
         return False
     if not taking or not all(node.consequences.unchanged for node in taking):
         return False
-    date = f" of {units.date(flake.packages_date)}" if flake.packages_date else ""
-    question = f"There is nothing to change, and the flake is locked to its packages{date}. Look for newer ones?"
+    date = f" from {units.date(flake.packages_date)}" if flake.packages_date else ""
+    question = f"There is nothing to change, and the flake is locked to packages{date}. Look for newer ones?"
     return click.confirm(question, default=True, err=True)

@@ -65,7 +65,7 @@ def _seconds(ctx: click.Context, param: click.Parameter, text: str | None) -> fl
     return seconds
 
 
-_PLAN = click.option("--plan", is_flag=True, help="Dry run: only print the plan, with what would change.")
+_PLAN = click.option("--plan", is_flag=True, help="Dry run: print the plan without changing anything.")
 _STEPS = click.option("--steps", is_flag=True, help="Like --plan, with all details, steps and commands.")
 _YES = click.option(
     "--yes", "-y", is_flag=True, help="Do not ask for confirmation. If a question comes up later, that node is stopped."
@@ -77,14 +77,16 @@ _CONFIRM = click.option(
     help="The plan's confirmation phrase, such as `wipe 12`. To destroy data, --yes is not enough.",
 )
 _PACE = (
-    click.option("--parallel", type=click.IntRange(1), metavar="N", help="Nodes at once."),
+    click.option("--parallel", type=click.IntRange(1), metavar="N", help="Maximum number of nodes at a time."),
     click.option(
         "--stagger",
         callback=_seconds,
         metavar="S",
         help="Delay between starting one node and the next. No effect on a rolling reboot, update or rollback.",
     ),
-    click.option("--per-rack", type=click.IntRange(1), metavar="N", help="Nodes at once in each rack."),
+    click.option(
+        "--per-rack", type=click.IntRange(1), metavar="N", help="Maximum number of nodes at a time in each rack."
+    ),
 )
 _DETACH = click.option("--detach", is_flag=True, help="Start the operation, print its number, and exit.")
 _OVERRIDE = click.option(
@@ -98,8 +100,8 @@ _OVERRIDE_ONE = click.option(
     metavar="SERVICE",
     multiple=True,
     help=(
-        "Override the guard of this Kubernetes, Slurm or Ceph service. `busy` restarts a node in spite of a shutdown "
-        "inhibitor, a running package manager, or processes that `--run` left behind. All other guards still apply."
+        "Skip the safety check for this Kubernetes, Slurm or Ceph service. `busy` restarts a node despite a shutdown "
+        "inhibitor, a running package manager, or processes that `--run` left behind. All other checks still apply."
     ),
 )
 _BREAK = click.option(

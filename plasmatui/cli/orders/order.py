@@ -74,7 +74,7 @@ def warn_of_unused_pace(order: Order, options: OrderOptions) -> None:
         "--per-rack": options.per_rack,
     }
     if unused := [flag for flag, value in given.items() if value is not None]:
-        how = ". Use --batch N to say how many go at once." if hasattr(order, "batch") else ""
+        how = ". Use --batch N to set the number of nodes at a time." if hasattr(order, "batch") else ""
         note(f"plasmatui: ignoring {' and '.join(unused)}: in this operation, the nodes take turns{how}")
 
 
@@ -136,23 +136,23 @@ def check_guard(plan: Plan, options: OrderOptions) -> None:
             REFUSED, f"refused: {plan.locked}", "ask the person who locked it. An admin can add --break-lock."
         )
     if plan.locked:
-        note(f"plasmatui: the lock is broken: {clean(plan.locked)}")
+        note(f"plasmatui: breaking the lock: {clean(plan.locked)}")
     if plan.own_locks and (options.yes or options.confirm):  # else the question shows it
-        note(f"plasmatui: going on despite your own lock: {clean(plan.own_locks)}")
+        note(f"plasmatui: continuing despite your own lock: {clean(plan.own_locks)}")
     if options.yes and (awaited := [node for node in plan.nodes if node.basis.awaited]):
         numbers = " and ".join(map(str, sorted({node.basis.awaited for node in awaited})))
         note(
-            f"plasmatui: this operation acts at once, although operation {numbers} is waiting for "
+            f"plasmatui: this operation will run immediately, although operation {numbers} is waiting for "
             f"{fold(node.node for node in awaited)}"
         )
     if options.refusal(plan):
         why = "\n".join(plan.verdict.lines) or plan.refused
         raise Failure(REFUSED, f"refused: {why}", "to see what it would do, run the same command with --plan")
     if options.override_quorum:
-        why = f". Without the override, it refuses: {refusal(plan)}" if plan.refused else ""
+        why = f". Without the override, it would refuse: {refusal(plan)}" if plan.refused else ""
         note(f"plasmatui: the quorum guard is overridden{why}")
     elif options.override:
-        note(f"plasmatui: the guard of {clean(' and '.join(options.override))} is overridden")
+        note(f"plasmatui: skipping the {clean(' and '.join(options.override))} check")
 
 
 def check_questions(plan: Plan, options: OrderOptions) -> None:
@@ -165,7 +165,7 @@ def check_questions(plan: Plan, options: OrderOptions) -> None:
     if asked and options.unattended and not options.detach:
         raise Failure(
             REFUSED,
-            "refused, because nobody answers with --confirm or --yes. " + ".\n".join(asked),
+            "refused, because questions cannot be answered with --confirm or --yes. " + ".\n".join(asked),
             "to answer it yourself, add --detach and use `plasmatui ops release`",
         )
 
@@ -276,9 +276,9 @@ async def follow_on(
                     raise
                 crashed = not watcher.client.dismissed
                 if crashed and (remote := settings.remote) is not None:
-                    what = f"the connection to {remote.host} was lost. Connecting again to follow"
+                    what = f"the connection to {remote.host} was lost. Reconnecting to follow"
                 else:
-                    what = "the engine has ended. Waiting for the next engine, which continues"
+                    what = "the engine has exited. Waiting for the next engine, which will resume"
                 note(f"plasmatui: {what} operation {record.number}.")
                 try:
                     following = (

@@ -203,7 +203,7 @@ def confirm(plan: Plan, options: OrderOptions) -> None:
     elif not options.yes:
         _require_terminal(plan, "add --yes to confirm, or --plan to see what it would do")
         note(f"{clean(plan.cli)}\n{coloured(_asked(plan))}")
-        if not click.confirm("Go on?", default=False, err=True):
+        if not click.confirm("Continue?", default=False, err=True):
             raise Failure(FAILED, "not confirmed; nothing was done")
     else:
         _print_warnings(plan)
@@ -234,8 +234,8 @@ def _confirm_loss(plan: Plan, options: OrderOptions) -> None:
         )
     _require_terminal(plan, f"see what it does with --plan, then confirm with --confirm {_quoted(plan.phrase)}")
     note(f"{clean(plan.cli)}\n{coloured(_asked(plan))}")
-    warning = "Everything on these disks is lost" if _wipes(plan) else "This cannot be undone"
-    typed = click.prompt(f"{warning}. Type {plan.phrase!r} to go on", default="", err=True, show_default=False)
+    warning = "Everything on these disks will be lost" if _wipes(plan) else "This cannot be undone"
+    typed = click.prompt(f"{warning}. Type {plan.phrase!r} to continue", default="", err=True, show_default=False)
     if str(typed).strip() != plan.phrase:
         raise Failure(FAILED, "not confirmed; nothing was done")
 
@@ -247,8 +247,8 @@ def _wipes(plan: Plan) -> bool:
 def _loss(plan: Plan) -> str:
     """Describe what a destructive plan does, for its confirmation."""
     if _wipes(plan):
-        return f"that the disks of {_count(plan)} are wiped"
-    return f"what cannot be undone on {_count(plan)}"
+        return f"that the disks of {_count(plan)} will be wiped"
+    return f"an irreversible change on {_count(plan)}"
 
 
 def _terminal() -> bool:

@@ -20,7 +20,7 @@ from plasmatui.model.words import Power, PowerAction
 
 @click.group(cls=Group)
 def power() -> None:
-    """Power of nodes: status on off soft cycle reset."""
+    """Show or change the power state: status on off soft cycle reset."""
 
 
 @power.command()
@@ -28,17 +28,17 @@ def power() -> None:
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def status(settings: Settings, node_set: str, as_json: bool) -> int:
-    """Read the power state of SET from the BMCs now. Without SET, read that of all nodes."""
+    """Read the power state of SET from the BMCs now. Without SET, query all nodes."""
     text, code = report(ask_nodes(settings, "power", node_set), as_json)
     verbatim(text)
     return code
 
 
 _HELP = {
-    PowerAction.ON: "Switch SET on and wait until the BMC says so.",
-    PowerAction.OFF: "Switch SET off hard, without asking the operating system.",
-    PowerAction.SOFT: "Shut SET down through its operating system.",
-    PowerAction.CYCLE: "Switch SET off hard, then on.",
+    PowerAction.ON: "Power on SET and wait until the BMC confirms it.",
+    PowerAction.OFF: "Power off SET immediately, without a clean shutdown.",
+    PowerAction.SOFT: "Shut down SET cleanly, through its operating system.",
+    PowerAction.CYCLE: "Power-cycle SET, without a clean shutdown.",
     PowerAction.RESET: "Reset SET; the power stays on.",
 }
 

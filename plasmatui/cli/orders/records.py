@@ -220,7 +220,7 @@ def operation_lines(record: OperationRecord) -> list[TextLine]:
     if record.override:
         shown.append("the quorum guard was overridden")
     if record.overridden:
-        shown.append(f"the guards of {', '.join(record.overridden)} were overridden")
+        shown.append(f"skipped checks: {', '.join(record.overridden)}")
     if record.unknown and record.end:
         shown.append(f"started by plasmatui {record.program}; this version cannot read all of it: {record.unknown}")
     lines = [text_line((text, "")) for text in shown]
@@ -252,7 +252,7 @@ def holds(record: OperationRecord) -> dict[str, str]:
     release = f"plasmatui ops release {record.number}"
     texts = {}
     if record.held:
-        way_on = "" if record.unknown or release in record.held else f". To let it go on, run `{release}`"
+        way_on = "" if record.unknown or release in record.held else f". To resume it, run `{release}`"
         texts[""] = f"operation {record.number}: {clean(record.held)}{way_on}"
     for node in record.nodes:
         if node.state is OperationState.HELD and node.answers:

@@ -39,5 +39,5 @@ def tell(directory: Path, lines: tuple[str, ...]) -> list[str]:
                     texts.append(answer.removeprefix("ok").strip())
     except OSError as error:
         text = f"no simulated rack answers at {path}: {error.strerror or error}"
-        raise Failure(FAILED, text, f"serve one: plasmatui sim -o {directory}") from None
+        raise Failure(FAILED, text, f"start one: plasmatui sim -o {directory}") from None
     return texts

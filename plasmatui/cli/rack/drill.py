@@ -65,7 +65,7 @@ async def drills(rack: Rack, random: Random) -> None:
             if not await _one(drill, lines):
                 return
             await finish(rack, drill)
-            note("\nEnter for another one, quit to end.")
+            note("\nPress enter for another drill, or type quit.")
             if (await lines.next()) in ("q", "quit", "exit"):
                 return
         note("no machine is free for another drill")
@@ -77,7 +77,7 @@ async def drills(rack: Rack, random: Random) -> None:
 
 def _announce(drill: Drill) -> None:
     happens = (
-        f"{len(drill.nodes)} machines boot from the network, and one of them fails."
+        f"{len(drill.nodes)} machines are booting from the network, and one of them will fail."
         if drill.boots
         else "A running machine has a fault. As in a real rack, it can take three minutes to show.\n"
         "Disks are read less often: `plasmatui health --systems` reads them now."

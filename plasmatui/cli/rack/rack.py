@@ -117,7 +117,7 @@ def _end_engine(nodes: int, paths: EnginePaths) -> None:
     deadline = time.monotonic() + START_LIMIT
     while holder(paths) is not None:
         if stopped.returncode != 0 or time.monotonic() > deadline:
-            reason = stopped.stderr.decode(errors="replace").strip() or "it does not end"
+            reason = stopped.stderr.decode(errors="replace").strip() or "it did not exit"
             raise Failure(FAILED, f"the engine of the earlier simulated rack cannot be stopped: {reason}")
         time.sleep(0.05)
 

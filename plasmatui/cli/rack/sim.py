@@ -80,7 +80,7 @@ def _list_faults(context: click.Context, _option: click.Parameter, wanted: bool)
 )
 @click.option("--drill", is_flag=True, help="Run a fire drill: something breaks, and you find the node and the cause.")
 @click.option(
-    "--tell", "lines", multiple=True, metavar="TEXT", help="Send a command to the rack that runs in DIR, and exit."
+    "--tell", "lines", multiple=True, metavar="TEXT", help="Send a command to the rack running in DIR, and exit."
 )
 @click.option("-o", "--output", type=click.Path(path_type=Path), metavar="DIR", help="Where the inventory is written.")
 @click.option("--idle-exit", type=click.FloatRange(min=0, min_open=True), hidden=True)
@@ -155,7 +155,7 @@ def _tell(directory: Path | None, lines: tuple[str, ...]) -> int:
     from plasmatui.cli.rack.control import tell
 
     if directory is None:
-        raise Failure(USAGE, "--tell needs -o DIR, the directory of the rack that is meant")
+        raise Failure(USAGE, "--tell needs -o DIR, the directory of the running rack")
     for answer in tell(directory, lines):
         if answer:
             result(answer)
@@ -176,7 +176,7 @@ def _directory(path: Path) -> Path:
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
-        raise Failure(USAGE, f"{path} cannot be made: {error.strerror or error}") from error
+        raise Failure(USAGE, f"{path} cannot be created: {error.strerror or error}") from error
     if not os.access(path, os.W_OK | os.X_OK):
         raise Failure(USAGE, f"{path} cannot be written")
     return path.resolve()
@@ -192,11 +192,11 @@ def _old_password(directory: Path) -> str | None:
 
 def _how_to(inventory: Path, control: Path, nodes: int) -> None:
     result(str(inventory))
-    note(f"\n{nodes} simulated machines answer. In another terminal:\n")
+    note(f"\n{nodes} simulated machines are ready. In another terminal:\n")
     note(f"  plasmatui -i {inventory}                     the TUI")
     note(f"  plasmatui -i {inventory} power status @all   a command")
-    note(f"\nA fault while it runs: plasmatui sim -o {control.parent} --tell 'fault NODE=FAULT'")
-    note("ctrl-c ends the rack.")
+    note(f"\nTo inject a fault: plasmatui sim -o {control.parent} --tell 'fault NODE=FAULT'")
+    note("ctrl-c stops the rack.")
 
 
 def _leave_starter(inventory: Path) -> None:

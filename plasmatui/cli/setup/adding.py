@@ -73,10 +73,10 @@ def _refuse_other_firmware(inventory: Inventory, files: Files, answers: Answers)
     if answers.firmware and any(modes) and answers.firmware not in modes:
         raise Failure(
             USAGE,
-            "--firmware is only for new machines, and those of the inventory have another firmware",
+            "--firmware is only for new machines, and those in the inventory use a different firmware mode",
             f"set `firmware: {answers.firmware}` in {files.inventory}, under bmc_defaults or at a node",
         )
 
 
 def _explain_unchanged(files: Files) -> None:
-    note(clean(f"The machines in {files.inventory} stay as they are. To add more: plasmatui setup --machines WHERE"))
+    note(clean(f"The machines in {files.inventory} are unchanged. To add more: plasmatui setup --machines WHERE"))

@@ -21,10 +21,10 @@ def list_domains(uri: str) -> list[Domain]:
     """Raises ValueError."""
     line, domains = LiveLine(), list[Domain]()
     try:
-        line.show("asking libvirt")
+        line.show("querying libvirt")
         for domain in virtual.read_domains(uri):
             domains.append(domain)
-            line.show(f"asking libvirt: {len(domains)} virtual machines")
+            line.show(f"querying libvirt: {len(domains)} virtual machines")
     finally:
         line.clear()
     if not domains:
@@ -103,6 +103,6 @@ def _warnings(uri: str, domain: Domain) -> Iterator[str]:
     elif not domain.network_first:
         yield f"boots the installer only while its disk is empty. To change that: {change} --edit --boot network,hd"
     if domain.secure_boot:
-        yield "has Secure Boot, which refuses the installer. Switch that off in its firmware's menu."
+        yield "has Secure Boot, which refuses the installer. Disable it in the firmware setup."
     if not domain.has_console:
         yield f"has no serial console. To add one: {change} --add-device --serial pty"

@@ -43,8 +43,8 @@ def set_up_flake(
     inventory = refuse_wrong_inventory(files.inventory)
     nodes = [name for name in pick(node_set, tuple(inventory.nodes.values())) if not inventory.installer_of(name)]
     if inventory.flake and use is not None and _flake(use) != inventory.flake:
-        raise Failure(USAGE, clean(f"the inventory has the flake {inventory.flake} already"), "edit `flake` there")
-    flake = inventory.flake or questions.ask("Your own flake, or enter to generate one", "--use", use, _flake, "")
+        raise Failure(USAGE, clean(f"the inventory already has the flake {inventory.flake}"), "edit `flake` there")
+    flake = inventory.flake or questions.ask("Your own flake, or press enter to generate one", "--use", use, _flake, "")
     # A clone of a flake of 0.5.0 or earlier shows only by its files that it was generated.
     is_clone = inventory.flake_directory == place_of(inventory) and was_rendered(files.flake)
     generated = not flake or is_generated(inventory) or is_clone
@@ -116,7 +116,7 @@ async def _candidates(
             try:
                 async with turns:
                     shell = expect(await client.ask(wire.AskShell(node)), wire.Shell)
-                    return await read_candidates(shell.argv) or "it has no disk that a system fits on"
+                    return await read_candidates(shell.argv) or "it has no disk large enough for a system"
             except (EngineError, DisksError) as error:
                 if inventory.is_ssh_only(node):
                     return f"its disks cannot be read: {error}. Check `plasmatui ssh {node}`, or name them with --disk"

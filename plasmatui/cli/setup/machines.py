@@ -112,7 +112,7 @@ def save_passwords(references: References, files: Files) -> None:
     try:
         references.save()
     except FileExistsError as error:
-        raise Failure(USAGE, f"{error.filename} holds another password already", "move it away") from None
+        raise Failure(USAGE, f"{error.filename} already contains a different password", "move it away") from None
 
 
 def _without_bmcs(answers: Answers, questions: Questions, site: Inventory | None) -> Rack:
@@ -171,7 +171,7 @@ def _places(words: Sequence[str], answers: Answers, otherwise: str = "") -> tupl
     if not places:
         raise ValueError(f"expected addresses, a file, or {NONE}")
     if outside and not answers.public:
-        raise ValueError(f"{outside} is an address of the internet; add --public if the network is yours")
+        raise ValueError(f"{outside} is a public address; add --public if the network is yours")
     return places
 
 
@@ -189,7 +189,7 @@ def _listed_places(path: str, answers: Answers) -> tuple[Place, ...]:
     if not lines or only_names or not all(map(_ADDRESS.fullmatch, lines.values())):
         return ()
     for number in titles:  # without its text, which may be a login
-        note(clean(f"{path}:{number}: this line is taken for a title"))
+        note(clean(f"{path}:{number}: this line is treated as a header"))
     for number, word in itertools.islice(lines.items(), MOST):
         try:
             read_places((word,))
@@ -229,7 +229,7 @@ def _search(places: Sequence[Place], text: str, answers: Answers) -> tuple[Found
     note(f"found {len(found)} {'BMC' if len(found) == 1 else 'BMCs'}")
     answered = {(each.address, port) for each in found for port in (None, each.port)}
     if silent := [str(place) for place in places if place.named and (place.host, place.port) not in answered]:
-        note(clean(f"warning: these do not answer, and are skipped: {', '.join(silent)}"))
+        note(clean(f"warning: these did not respond, and are skipped: {', '.join(silent)}"))
     return found
 
 
@@ -265,7 +265,7 @@ def _log_in(
             note(clean(reason))
         if not (refused := [each.label for each in described if each.refused]):
             return described, user, password
-        message = clean(f"the login of {user} is refused by {', '.join(refused)}")
+        message = clean(f"login as {user} was refused by {', '.join(refused)}")
         if not questions.interactive:
             if not all(each.failed for each in described):
                 return described, user, password

@@ -51,7 +51,7 @@ def ask_servers(
     own = {}
     for name, (server, facts) in zip(names, new.items(), strict=True):
         own[name] = _entry(name, server, facts, ssh, questions) | _profile(facts, site)
-    note("plasmatui logs in with its own key, also while you are away. The installer takes that key over.")
+    note("plasmatui logs in with its own key, even while you are away. The installer inherits that key.")
     may_authorize = questions.confirm("Add that key to ~/.ssh/authorized_keys on these servers?", default=True)
     return Rack(
         [Machine(name, "") for name in names],
@@ -161,7 +161,7 @@ def _entry(name: str, server: Server, facts: ServerFacts, site: Ssh, questions: 
 
 def _choose_disks(name: str, facts: ServerFacts, questions: Questions) -> list[str]:
     if not facts.disks:
-        note(f"warning: {name} has no disk that a system fits on.")
+        note(f"warning: {name} has no disk large enough for a system.")
         return []
     if questions.interactive:
         return ask_disks(name, facts.disks, questions, usual_disks(facts.disks))

@@ -27,7 +27,7 @@ from plasmatui.setup.firewall import Opening, find_opening
 START_TIMEOUT: Final = 60.0
 """Seconds for the boot servers to start. Their probe for other DHCP servers takes six."""
 
-_LATER: Final = "try again after their end, or run `plasmatui engine stop --force` and then this command"
+_LATER: Final = "try again when they have finished, or run `plasmatui engine stop --force` and then this command"
 
 
 class DeclinedError(Exception):
@@ -147,11 +147,11 @@ def _install(
     linger = services.needs_linger()
     script = packages + units.install_script(linger=linger, opened=files.record.opened)
     if services.SERVE in units.texts:
-        note("\nEngine and boot servers run as you, and start with this host.")
+        note("\nThe engine and boot servers will run as you, and start with this host.")
     else:
-        note("\nThe engine runs as you, and starts with this host.")
+        note("\nThe engine will run as you, and start with this host.")
     if opening is not None:
-        note(f"The firewall {opening.firewall} is active, and must let the machines in on {opening.card}.")
+        note(f"The firewall {opening.firewall} is active, and must allow traffic from the machines on {opening.card}.")
     _confirm(script, questions)
     stop_idle_engine(settings)
     files.record.linger |= linger
@@ -174,7 +174,7 @@ def _explain_module(inventory: Inventory, files: Files) -> None:
     note("\nThis host runs NixOS. Add plasmatui to the inputs of its flake, and these lines to its configuration:\n")
     show_script(nixos.module_lines(files, inventory))
     if inventory.pxe.builtin:
-        note("They start engine and boot servers as you, and open the firewall on that interface.")
+        note("They start the engine and boot servers as you, and open the firewall on that interface.")
     note("Then run `plasmatui engine stop`, `sudo nixos-rebuild switch`, and `plasmatui setup` again.")
 
 
@@ -192,7 +192,7 @@ def _report(pxe: Pxe) -> bool:
 def _explain_by_hand(capabilities: Sequence[str], opening: Opening | None) -> None:
     note(f"Machines can boot while `plasmatui serve` runs as this user, with {' and '.join(capabilities)}.")
     if opening is not None:
-        note(f"The firewall {opening.firewall} is active. To let the machines in, run as root:\n")
+        note(f"The firewall {opening.firewall} is active. To allow traffic from the machines, run as root:\n")
         show_script(opening.open_script())
 
 
@@ -200,7 +200,7 @@ def _refuse_taken_port(pxe: Pxe, files: Files) -> None:
     if read_status(pxe).error == NOT_RUNNING and host.port_is_taken(pxe.http_port, pxe.interface):
         free = host.free_port(pxe.http_port, pxe.interface)
         hint = f"stop that program, or add `http_port: {free}` to `pxe` in {files.inventory}; then run plasmatui setup"
-        raise Failure(FAILED, f"the boot servers cannot start: another program uses TCP port {pxe.http_port}", hint)
+        raise Failure(FAILED, f"the boot servers cannot start: another program is using TCP port {pxe.http_port}", hint)
 
 
 def show_script(script: str) -> None:

@@ -30,7 +30,7 @@ _yes = click.option(
     help="Your machines: BMC addresses (10.0.10.51-54, HOST:PORT, URL), a file that lists them, a flake, libvirt's "
     "URI (qemu:///system), SSH logins (root@HOST, ssh://USER@HOST:PORT), or none.",
 )
-@click.option("--user", metavar="NAME", help="User on the BMCs.")
+@click.option("--user", metavar="NAME", help="BMC user name.")
 @click.option("--password", metavar="SOURCE", help="Where the BMC user's password is: env:NAME or file:PATH; or none.")
 @click.option(
     "--names",
@@ -41,7 +41,7 @@ _yes = click.option(
     "--firmware", type=click.Choice(("uefi", "bios")), help="The firmware mode of the machines. IPMI cannot detect it."
 )
 @click.option("--interface", metavar="NAME", help="This host's interface in the network that the machines boot from.")
-@click.option("--proxy/--no-proxy", default=None, help="Whether another server gives out addresses; default: probe.")
+@click.option("--proxy/--no-proxy", default=None, help="Whether another server hands out addresses; default: probe.")
 @click.option(
     "--dhcp/--no-dhcp", default=None, help="Whether this host may answer DHCP. If not, machines boot from a virtual CD."
 )
@@ -76,9 +76,9 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
     """Prepare this host to boot your machines, and open the TUI.
 
     Asks for BMC addresses, their login and a network interface. Writes the inventory, the password and an SSH key,
-    fetches an installer, and starts engine and boot servers under systemd. It runs sudo once, which also opens ports in
-    ufw or firewalld and optionally installs nix. It changes no machine of a rack. If you run it again, or on a copy of
-    the site's folder, it does only the missing steps. Use --machines to add machines.
+    fetches an installer, and starts the engine and boot servers under systemd. It runs sudo once, which also opens
+    ports in ufw or firewalld and optionally installs nix. It does not change any machine in a rack. If you run it
+    again, or on a copy of the site's folder, it does only the missing steps. Use --machines to add machines.
 
     For a rented server, give its SSH login; no boot servers are needed. Setup reads the server's network and disks, and
     adds plasmatui's key. See `plasmatui help rented`.
@@ -112,7 +112,7 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
 @click.option("--use", metavar="FLAKE", help="Use this flake instead of generating one.")
 @click.option("--disk", "disks", metavar="DISK", multiple=True, help="The disk for the system. Give two for a mirror.")
 @click.option("--emergency-access", is_flag=True, help="Give an older flake a console password, and DHCP for new NICs.")
-@click.option("--new-console-password", is_flag=True, help="Replace root's console password by a new random one.")
+@click.option("--new-console-password", is_flag=True, help="Replace root's console password with a new random one.")
 @_yes
 @click.pass_obj
 def flake(
@@ -126,8 +126,8 @@ def flake(
 ) -> int:
     """Generate a flake, and choose the nodes' disks.
 
-    Disks are read from the nodes that run the installer, and written into the inventory; nothing is wiped. Rerun this
-    command after changing the inventory. Default of SET: @all.
+    Disks are read from the nodes that are running the installer, and written into the inventory; nothing is wiped.
+    Rerun this command after changing the inventory. SET defaults to @all.
     """
     from plasmatui.cli.setup.flake import set_up_flake
 

@@ -271,9 +271,9 @@ def _ask_trust(without_console: Sequence[str], answers: Answers, questions: Ques
     trust = answers.trust_installers
     if trust is None and without_console and questions.interactive:
         note(clean(f"No console can show the SSH host key of the installer on {fold(without_console)}."))
-        note("Each boot then asks you to compare that key. Or plasmatui trusts the first key that answers, for all")
+        note("Each boot then asks you to compare that key. Or plasmatui can trust the first key that answers, for all")
         note("installers. Any device in the machines' network could then pose as one, and get a node's secrets.")
-        trust = questions.confirm("Trust installers at first sight?", default=False)
+        trust = questions.confirm("Trust installers on first use?", default=False)
     return {"host_keys": _ACCEPT_NEW} if trust else {}
 
 
@@ -284,7 +284,7 @@ def _ask_network(
     card = _ask_card(bmcs, answers, questions, sure)
     pxe: dict[str, Value] = {"dhcp": BUILTIN if dhcp else NO_DHCP, "interface": card.name}
     if (port := free_port(Pxe.http_port, card.name)) != Pxe.http_port:
-        note(f"Another program uses TCP port {Pxe.http_port}, so the boot servers take {port}.")
+        note(f"Another program is using TCP port {Pxe.http_port}, so the boot servers will use {port}.")
         pxe["http_port"] = port
     if answers.proxy is not None:
         pxe["proxy"] = answers.proxy
@@ -308,7 +308,7 @@ def _ask_card(bmcs: Sequence[str], answers: Answers, questions: Questions, sure:
         return name
 
     if questions.interactive and answers.interface is None:
-        note(table(("CARD", "ADDRESS", ""), ((c.name, str(c.address), _remarks(c, bmcs)) for c in known.values())))
+        note(table(("INTERFACE", "ADDRESS", ""), ((c.name, str(c.address), _remarks(c, bmcs)) for c in known.values())))
     likely = [card.name for card in known.values() if card.carrier and not _has_bmcs(card, bmcs)]
     usual = next(iter(known)) if len(known) == 1 else likely[0] if len(likely) == 1 and questions.interactive else None
     if sure in known:

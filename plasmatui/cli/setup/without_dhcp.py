@@ -21,14 +21,14 @@ from plasmatui.pxe.iso.build import recipe_for
 def may_answer_dhcp(machines: Sequence[Machine], answers: Answers, questions: Questions) -> bool:
     """A person is asked only if every machine has a BMC that could insert a CD instead."""
     if answers.dhcp is False and answers.proxy is not None:
-        raise Failure(USAGE, "--proxy and --no-proxy do not go with --no-dhcp")
+        raise Failure(USAGE, "--proxy and --no-proxy cannot be used with --no-dhcp")
     if answers.dhcp is not False and (answers.addresses or answers.gateway or answers.dns):
         raise Failure(USAGE, "--addresses, --gateway and --dns need --no-dhcp")
     if answers.dhcp is not None or answers.proxy is not None or not questions.interactive:
         return answers.dhcp is not False
     if not machines or any(machine.bmc is None or machine.bmc.driver == "ipmi" for machine in machines):
         return True
-    note("For a network boot, this host must answer DHCP. That also works beside a router.")
+    note("For a network boot, this host must answer DHCP. That also works alongside a router.")
     note("If it may not, their BMCs insert a small CD, and you choose their addresses.")
     return questions.confirm("May this host answer DHCP in the machines' network?", default=True)
 
@@ -72,10 +72,10 @@ def _numbered(
         except ValueError:
             first = None
         if first is None or "/" not in text:
-            raise ValueError(f"expected an address with the length of its network, such as {example}")
+            raise ValueError(f"expected an address with a prefix length, such as {example}")
         numbers = range(int(first.ip), int(first.ip) + len(lacking))
         if lacking and (first.ip == first.network[0] or numbers[-1] >= int(first.network[-1])):
-            raise ValueError(f"{len(lacking)} addresses from {first.ip} on do not fit into {first.network}")
+            raise ValueError(f"{len(lacking)} addresses starting at {first.ip} do not fit into {first.network}")
         addresses = [str(IPv4Address(number)) for number in numbers]
         if used := taken.intersection(addresses):
             raise ValueError(f"{min(used)} is the address of this host or of another machine")

@@ -17,10 +17,11 @@ if TYPE_CHECKING:
 @click.command()
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 def clusters(as_json: bool) -> int:
-    """List the clusters of this host and of other hosts.
+    """List the clusters on this host and on other hosts.
 
-    Local clusters are listed while their engines run. For remote clusters, write one `ssh://HOST/PATH` on each line of
-    ~/.config/plasmatui/clusters. Exit code 3 if there are problems. In the TUI, :clusters switches between clusters.
+    Local clusters are listed while their engines are running. For remote clusters, write one `ssh://HOST/PATH` on each
+    line of ~/.config/plasmatui/clusters. Exit code 3 if there are problems. In the TUI, :clusters switches between
+    clusters.
     """
     from plasmatui.client.engines import all_clusters
 
@@ -32,7 +33,7 @@ def clusters(as_json: bool) -> int:
                  clean(each.inventory)) for each in found]  # fmt: skip
         result(table(("CLUSTER", "ENVIRONMENT", "NODES", "RUNNING", "WRONG", "INVENTORY"), rows))
     else:
-        note("no engine runs for this user: plasmatui -i INVENTORY engine start")
+        note("no engine is running for this user: plasmatui -i INVENTORY engine start")
     return 3 if any(each.wrong or each.lost for each in found) else 0
 
 

@@ -35,7 +35,7 @@ async def _ask_nodes(settings: Settings, what: str, node_set: str, who: str) -> 
         names = pick(node_set, client.welcome.nodes)
         answers: Answers = {}
         live = LiveLine()
-        live.show(f"asking {len(names)} {who}")
+        live.show(f"querying {len(names)} {who}")
         try:
             async for answer in client.stream(wire.Query(what, names)):
                 answers[answer.node] = answer

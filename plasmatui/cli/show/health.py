@@ -65,11 +65,11 @@ _OUT = 4
 @click.command()
 @click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
-@click.option("--watch", is_flag=True, help="Show the health again at every change, until you press ctrl-c.")
+@click.option("--watch", is_flag=True, help="Refresh on every change, until you press ctrl-c.")
 @click.option(
     "--systems",
     is_flag=True,
-    help="Also read each node's sensors and its system. Every finding then counts for the exit code.",
+    help="Also read each node's sensors and its system. Every finding then counts towards the exit code.",
 )
 @click.option(
     "--declared",
@@ -88,11 +88,11 @@ def health(
     """Show the health of the cluster's services, and of its machines.
 
     A site without services is always checked as with --systems.
-    Default of SET: @all. Exit code 0: all is ok; 1: something failed; 3: something is degraded or unknown,
+    SET defaults to @all. Exit code 0: all is ok; 1: something failed; 3: something is degraded or unknown,
     or a node that SET names is off.
     """
     if as_json and watch:
-        raise click.UsageError("--json and --watch exclude each other")
+        raise click.UsageError("--json and --watch cannot be used together")
     return run_async(_health(settings, node_set, _Wanted(as_json, watch, systems or declared, declared, replication)))
 
 
@@ -163,7 +163,7 @@ class _Seen(Watcher):
 
         await self.begin()
         live = LiveLine()
-        live.show(f"asking the services of {len(names)} nodes")
+        live.show(f"querying the services of {len(names)} nodes")
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LOOK_LIMIT):
                 expect(await self.client.ask(wire.LookHealth(names)), wire.Done)
@@ -172,7 +172,7 @@ class _Seen(Watcher):
         if self.whole:
             await self._look_at_systems(live, names, declared=wanted.declared)
         if wanted.replication:
-            live.show("writing into the raft groups")
+            live.show("writing to the raft groups")
             self.replications = expect(await self.client.ask(wire.CheckReplication()), wire.Replications).groups
             self.written = time.time()
         live.clear()
@@ -186,7 +186,7 @@ class _Seen(Watcher):
         """Check the systems of these nodes. `declared`: also evaluate what the flake declares for them."""
         import asyncio
 
-        live.show("asking the nodes' systems over SSH" + (", and the flake" if declared else ""))
+        live.show("querying the nodes' systems over SSH" + (", and the flake" if declared else ""))
         try:
             async with asyncio.timeout(SYSTEMS_LIMIT + (DECLARED_LIMIT * len(names) if declared else 0)):
                 expect(
@@ -228,7 +228,7 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
 
 
 async def _watch(seen: _Seen, names: tuple[str, ...], shown: str) -> None:
-    note("watching; ctrl-c ends")
+    note("watching; press ctrl-c to stop")
     while True:
         await seen.wait()
         text = _text(seen, names)

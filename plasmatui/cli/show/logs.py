@@ -62,13 +62,13 @@ def logs(
     lines: int | None,
     as_json: bool,
 ) -> int:
-    """Print lines of server logs and consoles.
+    """Print server logs and console output.
 
     Prints all four logs unless you name one. Without SET, includes lines that belong to no node. For the output of a
     failed update, use `plasmatui ops log NUMBER NODE`.
     """
     if follow and as_json:
-        raise click.UsageError("--json and --follow exclude each other")
+        raise click.UsageError("--json and --follow cannot be used together")
     kinds, rest = (words[:1], words[1:]) if words and words[0] in KINDS else ((), words)
     if len(rest) > 1:
         raise click.UsageError(f"expected at most a kind ({', '.join(KINDS)}) and a node set, found {' '.join(words)}")
@@ -145,7 +145,7 @@ async def _old(client: EngineClient, wanted: LogFilter, limit: int) -> list[LogL
 async def _follow(
     client: EngineClient, coming: deque[wire.LogLines], news: asyncio.Event, shared: SharedLogs, seen: set[int]
 ) -> None:
-    note("following; ctrl-c ends")
+    note("following; press ctrl-c to stop")
     while True:
         await news.wait()
         news.clear()

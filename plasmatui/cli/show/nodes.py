@@ -49,13 +49,13 @@ _NOT_ASKED_YET = (BmcStatus.UNKNOWN, BmcStatus.CONNECTING)
 def nodes(settings: Settings, node_set: str, as_json: bool, watch: bool, at: str | None) -> int:
     """Show power, state, system, role and findings.
 
-    Default of SET: @all.
+    SET defaults to @all.
     """
     if as_json and watch:
-        raise click.UsageError("--json and --watch exclude each other")
+        raise click.UsageError("--json and --watch cannot be used together")
     if at is not None:
         if watch:
-            raise click.UsageError("--at and --watch exclude each other")
+            raise click.UsageError("--at and --watch cannot be used together")
         return run_async(_nodes_at(settings, node_set, as_json, past_of(at)))
     return run_async(_nodes(settings, node_set, as_json, watch))
 
@@ -149,7 +149,7 @@ async def _watch(watcher: Watcher, names: frozenset[str]) -> None:
     # Printed here and not on arrival, so that a closed stdout does not look like a connection error.
     events: deque[EventLine] = deque()
     watcher.on_events = lambda changes: events.extend(changes.events)
-    note("watching; ctrl-c ends")
+    note("watching; press ctrl-c to stop")
     while True:
         await watcher.wait()
         while events:

@@ -46,7 +46,7 @@ def ops(context: click.Context) -> int | None:
     metavar="N",
     default=20,
     show_default=True,
-    help="How many, newest first.",
+    help="Number of operations to show, newest first.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
@@ -108,7 +108,7 @@ def _row(operation: OperationSummary) -> tuple[str, ...]:
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def show(settings: Settings, number: int, as_json: bool) -> int:
-    """Show every step of operation NUMBER, and what it waits for.
+    """Show every step of operation NUMBER, and what it is waiting for.
 
     With -v, also print the requests and answers of its failed steps.
     """
@@ -133,7 +133,7 @@ async def _show(settings: Settings, number: int) -> tuple[OperationRecord, tuple
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def follow_(settings: Settings, number: int, as_json: bool) -> int:
-    """Follow operation NUMBER to its end.
+    """Follow operation NUMBER until it finishes.
 
     Has the same exit code as the command that started it. ctrl-c leaves the operation running.
     """

@@ -31,9 +31,9 @@ _NUMBER = click.argument("number", type=click.IntRange(1))
 @_JSON
 @click.pass_obj
 def cancel(settings: Settings, number: int, node_set: str, as_json: bool) -> int:
-    """Cancel what operation NUMBER can still stop.
+    """Cancel operation NUMBER, as far as that is safe.
 
-    Cancels work that has not begun or can stop safely. With SET, only these nodes are cancelled.
+    Cancels work that has not started or can stop safely. With SET, only these nodes are cancelled.
     """
     record, nodes = run_async(_cancel(settings, number, node_set))
     if as_json:
@@ -44,7 +44,7 @@ def cancel(settings: Settings, number: int, node_set: str, as_json: bool) -> int
     if left := [node.node for node in chosen if not node.state.ended]:
         result(f"{what}: being cancelled")
         note(
-            f"{fold(left)}: a step that only waits is stopped at once. A step that changes the node is stopped as "
+            f"{fold(left)}: a step that is only waiting stops immediately. A step that is changing the node stops as "
             f"soon as that is safe. Watch it with `plasmatui ops follow {number}`."
         )
     else:
@@ -65,9 +65,9 @@ async def _cancel(settings: Settings, number: int, node_set: str) -> tuple[Opera
 @_JSON
 @click.pass_obj
 def hold(settings: Settings, number: int, as_json: bool) -> int:
-    """Pause operation NUMBER: start no further step.
+    """Pause operation NUMBER before its next step.
 
-    Running steps are finished.
+    Steps that are already running will finish.
     """
     record = run_async(_ask(settings, number, wire.HoldOperation(number)))
     if as_json:
@@ -76,8 +76,8 @@ def hold(settings: Settings, number: int, as_json: bool) -> int:
     result(f"operation {record.number}: held")
     running = [node.node for node in record.nodes if shown_state(node) is OperationState.RUNNING]
     if running:
-        note(f"these nodes have started, and are finished first: {fold(running)}")
-    note(f"go on with: plasmatui ops release {number}")
+        note(f"these nodes have started, and will finish first: {fold(running)}")
+    note(f"resume with: plasmatui ops release {number}")
     return DONE
 
 
@@ -97,7 +97,7 @@ def release(settings: Settings, number: int, node: str, answer: str, as_json: bo
     if as_json:
         print_json({"operation": operation_json(record)})
         return DONE
-    result(f"operation {number}: {f'{node} goes on: {clean(answer)}' if node else 'released'}")
+    result(f"operation {number}: {f'{node} continues: {clean(answer)}' if node else 'released'}")
     for held, text in holds(record).items():
         if not node or held != node:  # the engine has the answer, its record comes after it
             note(f"still held: {text}")
@@ -117,7 +117,7 @@ async def _release(settings: Settings, number: int, node: str, answer: str) -> O
             raise Failure(
                 REFUSED,
                 f"operation {number} is not held. To answer the question of one node, name that node",
-                asked or "nothing is asked of anybody",
+                asked or "no node is waiting for an answer",
             )
         reply = await client.ask(wire.ReleaseOperation(number, node, answer))
         return expect(reply, wire.OperationReply).operation
@@ -177,7 +177,7 @@ async def _plan_retry(settings: Settings, number: int, options: OrderOptions) ->
         if not record.state.ended:
             raise Failure(REFUSED, f"operation {number} has not ended", f"plasmatui ops follow {number}")
         if not failed:
-            raise Failure(REFUSED, f"operation {number} has no failed node to try again")
+            raise Failure(REFUSED, f"operation {number} has no failed node to retry")
         if isinstance(order := order_again(record), str):
             raise Failure(REFUSED, order)
         names = tuple(node.node for node in failed)

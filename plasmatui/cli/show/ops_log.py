@@ -33,7 +33,7 @@ PACE = 1.0
 def log(settings: Settings, number: int, node: str, follow: bool, as_json: bool) -> int:
     """Print the output of the steps of NODE in operation NUMBER."""
     if follow and as_json:
-        raise click.UsageError("--follow and --json exclude each other")
+        raise click.UsageError("--follow and --json cannot be used together")
     try:
         return run_async(_log(settings, number, node, follow, as_json))
     except KeyboardInterrupt:

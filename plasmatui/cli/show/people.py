@@ -40,7 +40,7 @@ def who(settings: Settings, as_json: bool) -> int:
     if isinstance(status, EngineUnreachableError):
         if not isinstance(status.__cause__, NOBODY):
             raise status
-        raise Failure(UNREACHABLE, f"no engine runs: {status}", "plasmatui engine start")
+        raise Failure(UNREACHABLE, f"no engine is running: {status}", "plasmatui engine start")
     if as_json:
         print_json(
             {
@@ -60,7 +60,7 @@ def _clients(clients: tuple[wire.ClientInfo, ...]) -> str:
     now = time.time()
     rows = [
         (client.user, client.role, client.kind, client.terminal, client.address or "-", units.age(now - client.since),
-         client.place or ("(looks only)" if client.read_only else "-"))
+         client.place or ("(read-only)" if client.read_only else "-"))
         for client in clients
     ]  # fmt: skip
     return table(("USER", "ROLE", "CLIENT", "TERMINAL", "FROM", "SINCE", "LOOKS AT"), rows)
@@ -126,10 +126,10 @@ async def _audit(settings: Settings, node_set: str | None, asked: wire.ListAudit
 def note(settings: Settings, node: str, text: str, clear: bool, as_json: bool) -> int:
     """Write a note about NODE, or print its notes.
 
-    Changes no machine.
+    Does not change the machine.
     """
     if clear and text:
-        raise click.UsageError("TEXT and --clear exclude each other")
+        raise click.UsageError("TEXT and --clear cannot be used together")
     if clear or text:
         require_writable(settings)
     name, notes = run_async(_note(settings, node, text, clear))
@@ -159,15 +159,16 @@ async def _note(settings: Settings, node: str, text: str, clear: bool) -> tuple[
 @click.argument("node_set", metavar="SET", shell_complete=complete_set)
 @click.option("--reason", required=True, metavar="R", help="The reason, which everybody sees.")
 @click.option(
-    "--until", metavar="T", help="When the lock ends: after a duration (90s, 10m, 2h), at 14:30 or on a date."
+    "--until", metavar="T", help="When the lock expires: after a duration (90s, 10m, 2h), at 14:30 or on a date."
 )
 @_JSON
 @click.pass_obj
 def lock(settings: Settings, node_set: str, reason: str, until: str | None, as_json: bool) -> int:
     """Lock the nodes of SET against changes by other users.
 
-    Changes no machine. Other users can neither change these nodes nor type on their consoles. An admin can override the
-    lock with --break-lock. A running operation continues on a locked node only if it has already begun there.
+    Does not change the machines. Other users can neither change these nodes nor type on their consoles. An admin can
+    override the lock with --break-lock. A running operation continues on a locked node only if it has already started
+    there.
     """
     require_writable(settings)
     end = _later(until) if until else 0.0
@@ -181,7 +182,7 @@ def lock(settings: Settings, node_set: str, reason: str, until: str | None, as_j
 
 @click.command()
 @click.argument("node_set", metavar="SET", shell_complete=complete_set)
-@click.option("--break-lock", is_flag=True, help="Also remove locks of others. Only admins may do this.")
+@click.option("--break-lock", is_flag=True, help="Also remove other users' locks. Only admins may do this.")
 @_JSON
 @click.pass_obj
 def unlock(settings: Settings, node_set: str, break_lock: bool, as_json: bool) -> int:

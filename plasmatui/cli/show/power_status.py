@@ -110,7 +110,7 @@ def quick(settings: Settings, node_set: str, as_json: bool) -> int | None:
             link.settimeout(None)  # the engine limits the time of each BMC
             _send(link, {"type": "request", "id": 1, "body": {"type": "query", "what": "power", "nodes": names}})
             answers: dict[str, _Body] = {}
-            live.show(f"asking {len(names)} BMCs")
+            live.show(f"querying {len(names)} BMCs")
             while (item := _read(frames)).type == "item" and item.body is not None:
                 answers[item.body.node] = item.body
                 live.show(f"{len(answers)} of {len(names)} BMCs answered")

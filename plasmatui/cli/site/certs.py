@@ -40,7 +40,7 @@ def certs() -> None:
 def status(settings: Settings, node_set: str, as_json: bool) -> int:
     """List the certificates of services and in the secrets directory.
 
-    Default of SET: @all. Reads service certificates from nodes that are on.
+    SET defaults to @all. Reads service certificates from nodes that are on.
     """
     inventory = load_inventory(settings)
     nodes = pick(node_set, tuple(inventory.nodes.values()))
@@ -65,8 +65,8 @@ def status(settings: Settings, node_set: str, as_json: bool) -> int:
 @click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
 @click.option("--renew", is_flag=True, help="Also replace existing certificates. The old ones are kept.")
 @click.option("--passphrase", metavar="REF", help="The passphrase of the CA's key: env:NAME or file:PATH.")
-@click.option("--plan", "only_plan", is_flag=True, help="Print the plan, do nothing.")
-@click.option("--yes", is_flag=True, help="Do not ask.")
+@click.option("--plan", "only_plan", is_flag=True, help="Print the plan without changing anything.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def issue(
@@ -74,7 +74,7 @@ def issue(
 ) -> int:
     """Create certificates for nodes, and the CA if needed.
 
-    Writes them to the secrets directory. Replaces existing ones only with --renew. Default of SET: @all.
+    Writes them to the secrets directory. Replaces existing ones only with --renew. SET defaults to @all.
     """
     from plasmatui.certs.issue import IssueError, make_plan
     from plasmatui.certs.issue import issue as carry_out
@@ -123,7 +123,7 @@ def _confirm(yes: bool) -> None:
         return
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         raise Failure(USAGE, "this writes keys and there is no terminal to confirm it on", "add --yes, or see --plan")
-    if not click.confirm("Go on?", default=False, err=True):
+    if not click.confirm("Continue?", default=False, err=True):
         raise Failure(FAILED, "not confirmed; nothing was done")
 
 

@@ -35,11 +35,11 @@ RATE = 50
     metavar="N",
     default=RATE,
     show_default=True,
-    help="Addresses asked in a second.",
+    help="Addresses to probe per second.",
 )
 @click.option(
     "--user", metavar="NAME",
-    help="Log on once to each BMC, with the password in PLASMATUI_BMC_PASSWORD, and read models and MAC addresses.",
+    help="Log in once to each BMC, with the password in PLASMATUI_BMC_PASSWORD, and read models and MAC addresses.",
 )  # fmt: skip
 @click.option("--public", is_flag=True, help="Allow public addresses. Use this only for a network that you own.")
 @click.option(
@@ -60,7 +60,7 @@ def discover(
     settings: Settings, networks: tuple[str, ...], rate: int, user: str | None, public: bool, ipmi_port: int | None,
     redfish_port: int | None, into: Path | None, write_it: bool,
 ) -> int:  # fmt: skip
-    """Find the BMCs of a network, and print an inventory.
+    """Find the BMCs on a network, and print an inventory.
 
     NETWORK is a network that you are responsible for (10.0.10.0/24), a range (10.0.10.50-90) or one BMC: HOST,
     HOST:PORT or a URL. Each address is probed for IPMI, Redfish and SSDP, without a login.
@@ -81,7 +81,7 @@ def discover(
     except NetworkError as error:
         raise Failure(USAGE, str(error)) from None
     if outside and not public:
-        raise Failure(USAGE, f"{outside} is an address of the internet", "add --public if the network is yours")
+        raise Failure(USAGE, f"{outside} is a public address", "add --public if the network is yours")
     ports = PORTS | {"ipmi": ipmi_port or PORTS["ipmi"], "redfish": redfish_port or PORTS["redfish"]}
     found = run_async(find_bmcs(hosts, ports, rate))
     if not found:
@@ -110,7 +110,7 @@ async def find_bmcs(hosts: Sequence[str | Place], ports: dict[str, int], rate: i
     def heard(done: int, found: Found | None) -> None:
         nonlocal count
         count += found is not None
-        line.show(f"asked {done} of {len(hosts)} addresses, {count} BMCs")
+        line.show(f"probed {done} of {len(hosts)} addresses, {count} BMCs")
 
     try:
         found = await search(hosts, rate, heard, ports, advice.append)
@@ -126,7 +126,7 @@ def working(found: Sequence[Found]) -> tuple[Found, ...]:
     if all(each.failed for each in found):
         raise Failure(FAILED, "no BMC has reported its power state, so nothing was written")
     if failed := [each.label for each in found if each.failed]:
-        note(f"warning: these have not worked, and are skipped: {', '.join(failed)}")
+        note(f"warning: these failed, and are skipped: {', '.join(failed)}")
     return tuple(each for each in found if not each.failed)
 
 

@@ -21,7 +21,7 @@ from plasmatui.model import wire
 @click.option("--write", "write_it", is_flag=True, help="Change the inventory.")
 @click.pass_obj
 def enrol(settings: Settings, node: str, mac: str, address: str, profile: str, bmc: str, write_it: bool) -> int:
-    """Give NODE the NIC with the address MAC, and show the change of the inventory.
+    """Give NODE the NIC with the address MAC, and show the change to the inventory.
 
     NODE keeps its other NICs. If NODE is not in the inventory, it is added.
     """
@@ -34,7 +34,7 @@ def enrol(settings: Settings, node: str, mac: str, address: str, profile: str, b
 
     if diff := run_async(ask()).diff:
         verbatim(diff.rstrip("\n"))
-        note("the inventory is changed" if write_it else "the inventory was not changed. To change it, add --write")
+        note("the inventory was updated" if write_it else "the inventory was not changed. To change it, add --write")
     else:
-        note("the inventory says so already")
+        note("the inventory is already up to date")
     return DONE

@@ -115,7 +115,7 @@ def put_into(path: Path, machines: list[Machine], notes: Notes, *, write_it: boo
             _save(references)
             edit.apply()
             run_async(refresh_running_engine(Settings(inventory=path)))
-        note(f"{clean(str(path))} is {'changed' if write_it else 'as it was; --write changes it'}")
+        note(f"{clean(str(path))} was {'updated' if write_it else 'not changed; add --write to update it'}")
     except InventoryError as error:
         raise WrongInventoryError(error.diagnostics) from None
     except EditError as error:
@@ -128,7 +128,9 @@ def _save(references: References) -> None:
     try:
         references.save()
     except FileExistsError as error:
-        raise Failure(USAGE, f"{error.filename} holds another password already", "name another directory") from None
+        raise Failure(
+            USAGE, f"{error.filename} already contains a different password", "name another directory"
+        ) from None
     except (OSError, UnsafeDirectoryError) as error:
         raise Failure(USAGE, f"the passwords cannot be written: {error}") from None
 

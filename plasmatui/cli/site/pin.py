@@ -84,7 +84,10 @@ async def _fetch(inventory: Inventory, nodes: list[str]) -> dict[str, Shown]:
     line = LiveLine()
     try:
         return await certificates(
-            inventory, nodes, lambda done: line.show(f"asked {done} of {len(nodes)} BMCs"), lambda why: note(clean(why))
+            inventory,
+            nodes,
+            lambda done: line.show(f"queried {done} of {len(nodes)} BMCs"),
+            lambda why: note(clean(why)),
         )
     finally:
         line.clear()
@@ -107,4 +110,4 @@ def _edit(inventory: Inventory, pins: dict[str, str], write_it: bool) -> None:
     except EditError as error:
         line.clear()
         raise Failure(USAGE, str(error)) from None
-    note(f"{clean(str(inventory.path))} is {'changed' if write_it else 'as it was; --write changes it'}")
+    note(f"{clean(str(inventory.path))} was {'updated' if write_it else 'not changed; add --write to update it'}")

@@ -57,7 +57,7 @@ def render(
     server.
     """
     if output is None and diff is None:
-        raise Failure(USAGE, "nothing to do: neither -o nor --diff is given", "plasmatui render -o DIR")
+        raise Failure(USAGE, "nothing to do: neither -o nor --diff was given", "plasmatui render -o DIR")
     path = settings.inventory_path()
     inventory, site, warnings = _load(path, engine)
     if output is not None:
@@ -97,7 +97,7 @@ def _load(path: Path, engine: str | None) -> tuple[Inventory, Site, tuple[Diagno
 
 def _wrong(diagnostics: tuple[Diagnostic, ...]) -> Failure:
     lines = "\n".join(clean(str(diagnostic)) for diagnostic in diagnostics)
-    return Failure(USAGE, f"nothing was rendered, the inventory is wrong:\n{lines}", "correct it and render again")
+    return Failure(USAGE, f"nothing was rendered, the inventory is invalid:\n{lines}", "correct it and render again")
 
 
 def _request(
@@ -193,7 +193,7 @@ def _diff(files: tuple[File, ...], deployed: Path) -> tuple[str, ...]:
         raise Failure(
             FAILED,
             f"{error.filename} cannot be read: {error.strerror}",
-            "run the command as a user who has the permission",
+            "run the command as a user with the necessary permissions",
         ) from None
 
 
@@ -232,7 +232,7 @@ def _print_left_to_the_site(request: Request) -> None:
     for each in layout_notes(request.inventory, nodes_of(request.inventory), deployed):
         note(each)
     if needs := left_to_the_site(request.inventory, request.kept):
-        note("The flake does not set up these services. Its modules/ or each node's local.nix must bring:")
+        note("The flake does not set up these services. Its modules/ or each node's local.nix must provide:")
         for each in needs:
             note(f"  {each}")
     firewall = Firewall(request.inventory, flake or place_of(request.inventory))

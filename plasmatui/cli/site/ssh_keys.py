@@ -31,7 +31,7 @@ def sshkeys() -> None:
 def status(settings: Settings, node_set: str, as_json: bool) -> int:
     """Show the key's fingerprint and which nodes accept it.
 
-    Default of SET: @all.
+    SET defaults to @all.
     """
     from plasmatui.certs.sshkeys import read_key
 
@@ -81,7 +81,7 @@ sshkeys.add_command(order_command(SshKeysRotateOrder))
 def plan(settings: Settings, node_set: str, as_json: bool) -> int:
     """Print the steps to replace the key by hand. Changes nothing.
 
-    Default of SET: @all.
+    SET defaults to @all.
     """
     from plasmatui.certs.sshkeys import rotation
 

@@ -302,7 +302,7 @@ class BootWatch:
 
     def expect(self, node: str, toplevel: str, hostname: str) -> None:
         """See `operations.runner.ports.Boots`."""
-        evidence = Evidence(OPERATION_SOURCE, 0, "an operation waits for the node's system")
+        evidence = Evidence(OPERATION_SOURCE, 0, "an operation is waiting for the node's system")
         signal = Signal(kind=SignalKind.EXPECTED, evidence=evidence, node=node, file=toplevel, host=hostname)
         self.feed(signal, time.time())
 

@@ -174,7 +174,7 @@ class Recorder:
         """Process the result of a write. Return whether the recording's problem changed."""
         before = tape.problem
         if isinstance(result, OSError):
-            tape.problem = f"not recorded: {result.strerror or result}; it is tried again every {RETRY:g} s"
+            tape.problem = f"not recorded: {result.strerror or result}; retrying every {RETRY:g} s"
             tape.retry = time.monotonic() + RETRY
             self._dirty.add(name)
         else:

@@ -193,7 +193,7 @@ def drain_findings(expected: Expected, running: Collection[str], now: float) -> 
     """Return a finding if services that a drain stops answer on a drained node: a boot or an activation starts them."""
     if expected is not Expected.DRAINED or not running:
         return {}
-    return {"drain-ended": _finding("drain-ended", now, [f"these services run: {', '.join(running)}"])}
+    return {"drain-ended": _finding("drain-ended", now, [f"these services are running: {', '.join(running)}"])}
 
 
 def _ending(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
@@ -296,7 +296,7 @@ def news_of(before: GroupState | None, after: GroupState) -> str:
         return ""
     if not after.leader:
         return f"{after.name}: no leader is known. The last one was {before.leader}"
-    return f"{after.name}: {after.leader} leads" + (f", before it was {before.leader}" if before.leader else "")
+    return f"{after.name}: {after.leader} is the leader" + (f", previously {before.leader}" if before.leader else "")
 
 
 def quorum_findings(

@@ -25,7 +25,7 @@ RECHECK: Final = 60.0
 MAX_FAULTS: Final = 64
 
 _NOT_KNOWN: Final = "restarts often, and the journal does not show whether it crashes"
-_WORSE: Final = "used to run steadily, and now restarts again and again"
+_WORSE: Final = "used to run steadily, and now keeps restarting"
 
 
 @dataclass
@@ -194,7 +194,7 @@ def _is_undecided(name: str, units: Units) -> bool:
 def _describe(name: str, units: Units, *, is_inherited: bool) -> str:
     unit = units.loaded.get(name)
     if name not in units.failed:
-        text = f"{name} crashes, and systemd restarts it"
+        text = f"{name} keeps crashing, and systemd is restarting it"
     elif unit is not None and unit.result not in ("", "success"):
         text = f"{name} has failed ({unit.result})"
     else:

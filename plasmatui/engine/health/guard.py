@@ -142,7 +142,7 @@ class QuorumGuard:
             reasons = (text for found in allowed.values() for text in found.reasons_of_any)
         notes = merged((*reasons, *(text for found in verdicts.values() for text in found.cautions)))
         if any(found.group for found in verdicts.values()):
-            notes += tuple(f"{text}. The other voters wait until then" for text in self._awaited(targets))
+            notes += tuple(f"{text}. The other voters will wait until then" for text in self._awaited(targets))
         hint = self._hint(groups, targets) if refused else ""
         lines = _sentences(refused[min(refused)], hint, OVERRIDE) if refused and not allowed else ()
         verdict = GuardVerdict(
@@ -274,7 +274,9 @@ class QuorumGuard:
         busy = {node: max(numbers) for node, numbers in self._away.items() if numbers and node in voting - targets}
         if busy:
             node, number = min(busy.items())
-            return f"Operation {number} works on {node}. Wait for its end with `plasmatui ops follow {number}`"
+            return (
+                f"Operation {number} is running on {node}. Wait for it to finish with `plasmatui ops follow {number}`"
+            )
         if awaited := self._awaited(targets):
             return awaited[0]
         missing = {member.node for group in groups for member in group.voters if not member.healthy}
@@ -414,7 +416,7 @@ def _text(*parts: str) -> str:
 
 def _overrides(services: Iterable[str]) -> tuple[str, str]:
     options = " ".join(f"--override {name}" for name in services)
-    return f"To override only this guard, add {options}", "To override every guard, add --override-quorum CLUSTER"
+    return f"To skip only this check, add {options}", "To override every guard, add --override-quorum CLUSTER"
 
 
 def _maybe_a_cluster(unknown: tuple[str, ...]) -> str:

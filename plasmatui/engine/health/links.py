@@ -47,7 +47,7 @@ async def split_without(
         cuts = await asyncio.gather(*(cut_off(each.node, ports) for each in ports))
         if any(cuts) and all(len(ports) - len(cut) <= len(group.voters) // 2 for cut in cuts):
             pairs = ", ".join(
-                f"{each.node} does not reach {cut[0]}" for each, cut in zip(ports, cuts, strict=True) if cut
+                f"{each.node} cannot reach {cut[0]}" for each, cut in zip(ports, cuts, strict=True) if cut
             )
             return Remark(group.name, f"without {group.leader_node} no leader could be elected: {pairs}")
     return None

@@ -304,7 +304,7 @@ class Machines:
             reason = () if state.why_off is None else (state.why_off.sentence(),)
             self.report(node, POWER_LOST, ("it is off, and no operation of this engine switched it off", *reason))
         if should_run and state.in_rescue and not self.services_answer(state):
-            self.report(node, IN_INSTALLER, ("its last boot has ended in an installer",))
+            self.report(node, IN_INSTALLER, ("its last boot ended in an installer",))
         else:
             self.report(node, IN_INSTALLER, ())
         if state.finding(LOGIN_LOST) and not self.expects_login(state):

@@ -123,7 +123,7 @@ class Comparison:
             if path in reported or path in on_demand or path in (self.now.mounted or ()):
                 continue
             if self.names is not None and self.names.lacks(disk):
-                yield _file_system_fault(STORAGE_MISSING, path, disk, f"the data disk {disk} of {path} is not there")
+                yield _file_system_fault(STORAGE_MISSING, path, disk, f"the data disk {disk} of {path} is missing")
             elif path in self._needed_mounts:
                 yield _file_system_fault(STORAGE_MISSING, path, disk, f"{path} ({disk}) is not mounted")
 

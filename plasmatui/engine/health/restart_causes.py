@@ -14,7 +14,7 @@ from plasmatui.model.power_report import PowerEvent, PowerReport
 from plasmatui.remote.crash_traces import Dump, Traces
 from plasmatui.text import clean_line
 
-NOT_KNOWN: Final = "the cause is not known; its journal ends without a shutdown"
+NOT_KNOWN: Final = "the cause is unknown; its journal ends without a shutdown"
 
 LAST_SECONDS: Final = 60.0
 """The log of a quiet kernel reaches back for weeks. Only so much of its end may have led to the crash."""
@@ -39,10 +39,10 @@ _OF_A_BOOT: Final = (
 
 _FAULTS: Final = {
     PowerEvent.MEMORY_ERROR: "an uncorrectable memory error",
-    PowerEvent.PROCESSOR_ERROR: "a fatal error of a processor",
-    PowerEvent.BUS_ERROR: "a fatal error on a bus",
-    PowerEvent.SYSTEM_CRASH: "a crash of the operating system",
-    PowerEvent.WATCHDOG_RESET: "a reset by the watchdog",
+    PowerEvent.PROCESSOR_ERROR: "a fatal processor error",
+    PowerEvent.BUS_ERROR: "a fatal bus error",
+    PowerEvent.SYSTEM_CRASH: "an operating system crash",
+    PowerEvent.WATCHDOG_RESET: "a watchdog reset",
 }
 _OF_POWER: Final = {
     PowerEvent.MAINS_LOST: "a loss of mains power",

@@ -148,10 +148,10 @@ class Restarts:
         """Return why a crash of a node would look like a clean reboot, or "". `ignored`: its `ignore_sensors`."""
         problem = self._journal_problems.get(node, "")
         if not problem and self._record(node).is_unclear:  # as on a root file system that each boot rolls back
-            problem = "its journal does not show how the previous boot has ended"
+            problem = "its journal does not show how the previous boot ended"
         if not problem or JOURNAL in ignored:
             return ""
-        return f"{problem}, so it is not known whether a restart was a crash"
+        return f"{problem}, so it is unknown whether a restart was a crash"
 
     async def logged_in(self, host: Host, boot_id: str, *, should_run: bool) -> None:
         """Find out how the boot before has ended, if this is another one."""

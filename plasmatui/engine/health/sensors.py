@@ -116,7 +116,7 @@ class Sensors:
                 is_unlisted = sensor is None and not self._is_partial and name not in unreadable
                 if is_unlisted or (sensor is not None and sensor.present is False):
                     part = Part(name, kind, GONE, label=_label(name))
-                    gone[name] = PartFault(PART_FAILED, part, f"{name}: it was there, and is gone")
+                    gone[name] = PartFault(PART_FAILED, part, f"{name}: no longer present")
         return gone
 
     def _lost_redundancies(self, faults: Mapping[str, PartFault]) -> dict[str, PartFault]:

@@ -119,9 +119,9 @@ class Silences:
         if evidence and silent_for >= (REBOOT if boots else DOWN):
             self._outage = max(self._outage, silence.since)
         elif state.finding(NODE_DOWN):
-            evidence = evidence or "its system does not answer"
+            evidence = evidence or "its system is not responding"
         elif not (evidence or boots) and abs(silence.since - self._outage) <= TOGETHER:
-            evidence = "its system does not answer, and fell silent with other machines"
+            evidence = "its system became unreachable at the same time as other machines"
         else:
             return
         known = state.finding(NODE_DOWN)

@@ -545,8 +545,8 @@ def drift_of(state: SystemFacts) -> str:
     """Describe how booted, active and next system differ, "" if they are the same."""
     if state.next not in (state.base, ""):
         if state.booted in (state.running, state.base):
-            return "the next boot starts a different system from the one that runs now"
-        return "it runs a system on trial, so the next boot starts a different one"
+            return "the next boot will start a different system from the one running now"
+        return "it is running a system on trial, so the next boot will start a different one"
     if state.reboot_needed:
         return "its system was switched after the boot, and the new kernel or initrd needs a reboot"
     return ""

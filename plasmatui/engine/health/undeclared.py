@@ -33,7 +33,7 @@ class UndeclaredMembers:
         states = {node: self._state(node) for node in sorted(nodes)}
         asked = [node for node, state in states.items() if not (_installing(state) or _nothing_boots(state))]
         powers = await asyncio.gather(*(self._ask(node) for node in asked))
-        words = {Power.ON: "is on", Power.UNKNOWN: "may be on: its power is not known"}
+        words = {Power.ON: "is on", Power.UNKNOWN: "may be on: its power is unknown"}
         return tuple(f"{node} {words[power]}" for node, power in zip(asked, powers, strict=True) if power in words)
 
     async def idle(self, nodes: frozenset[str]) -> frozenset[str]:

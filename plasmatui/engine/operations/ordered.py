@@ -55,9 +55,10 @@ class OrderedNodes:
         if nodes:
             numbers = sorted(set(nodes.values()))
             operations = f"operation{'s' if len(numbers) > 1 else ''} {', '.join(map(str, numbers))}"
-            goes, has = ("go", "have") if len(numbers) > 1 else ("goes", "has")
+            has = "have" if len(numbers) > 1 else "has"
             text = (
-                f"{fold(nodes)}: {what}; {operations} {goes} on with {'them' if len(nodes) > 1 else 'it'} as planned. "
-                f"The change takes effect when the {'operations' if len(numbers) > 1 else 'operation'} {has} ended"
+                f"{fold(nodes)}: {what}; {operations} will continue with {'them' if len(nodes) > 1 else 'it'} as "
+                f"planned. The change takes effect when the {'operations' if len(numbers) > 1 else 'operation'} {has} "
+                "ended"
             )
         self._store.notice(f"ordered {key}", text)

@@ -272,7 +272,7 @@ class OperationRequests:
         if node is None:
             return f"operation {body.number} has no node {body.node}"
         if not node.answers:
-            return f"{body.node} waits for no answer in operation {body.number}"
+            return f"{body.node} is not waiting for an answer in operation {body.number}"
         return f"{body.node} takes one of these answers: {', '.join(node.answers)}. {node.whole_question}"
 
     @_refusing_conflicts()
@@ -286,7 +286,7 @@ class OperationRequests:
         if not record.state.ended:
             raise ProblemError("refused", f"operation {body.number} has not ended")
         if not (failed := failed_nodes(record)):
-            raise ProblemError("refused", f"operation {body.number} has no failed node to try again")
+            raise ProblemError("refused", f"operation {body.number} has no failed node to retry")
         nodes = self._known(tuple(node.node for node in failed))
         await self._marks.refresh()
         self._marks.refuse(session, nodes, break_lock=body.break_lock)
@@ -384,4 +384,4 @@ class OperationRequests:
 
 
 def _stopping() -> ProblemError:
-    return ProblemError("refused", "the engine is being stopped, so it starts no new work")
+    return ProblemError("refused", "the engine is stopping, so it accepts no new work")

@@ -19,7 +19,7 @@ def emptied(paths: EnginePaths) -> str:
     files = paths.journal, paths.journal.with_name(f"{paths.journal.name}-wal")
     if not _size(paths.engine_id) or any(map(_size, files)):
         return ""
-    return f"the journal {paths.journal} was empty or missing, and a new one was begun"
+    return f"the journal {paths.journal} was empty or missing, and a new one was started"
 
 
 class LostJournal:

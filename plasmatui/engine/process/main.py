@@ -85,7 +85,7 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
         except (EngineStartError, UnsafeDirectoryError) as error:
             return await _refuse(paths, str(error), EXIT_FAILED)
         except Exception as error:
-            await LastHook(paths).notify_failed_start(f"It has met an unforeseen {type(error).__name__}.")
+            await LastHook(paths).notify_failed_start(f"It hit an unexpected {type(error).__name__}.")
             raise
         notify(f"READY=1\nMAINPID={os.getpid()}")
         await engine.stopped.wait()
@@ -165,8 +165,8 @@ def main(arguments: Sequence[str]) -> int:
     except Exception as error:  # noqa: BLE001 - the boundary of the process: a crash file without locals, and two lines
         path = write_crash_file(error, "engine")
         print(  # noqa: T201
-            f"plasmatui engine: unforeseen {type(error).__name__}; BMC sessions may stay open for a minute\n"
-            f"please report it with {path}",
+            f"plasmatui engine: unexpected {type(error).__name__}; BMC sessions may stay open for a minute\nplease "
+            f"report it with {path}",
             file=sys.stderr,
         )
         return 1

@@ -82,7 +82,7 @@ class Notifier:
                     await asyncio.wait_for(sending, GRACE)
                 raise
             failures = failures + 1 if why else 0
-            self._store.notice(UNSENT, why and f"The hook `notify` failed, and is tried again: {clean_line(why, 400)}")
+            self._store.notice(UNSENT, why and f"The hook `notify` failed, and will be retried: {clean_line(why, 400)}")
 
     async def _send(self) -> str:
         """Return why the hook has failed, or ""."""

@@ -152,7 +152,7 @@ class PreviousEngine:
                 continue
             if kind_of(order_of(record)).resumes:
                 runner.resume(record, self.away)
-                self._store.note(f"operation {record.number} of the former engine goes on: {record.cli}")
+                self._store.note(f"operation {record.number} of the previous engine continues: {record.cli}")
                 continue
             ledger.changed(interrupted(record, time.time()))
             self._store.audit(
@@ -163,7 +163,7 @@ class PreviousEngine:
                 origin=record.origin,
                 operation=record.number,
             )
-            self._store.note(f"operation {record.number} was not finished by the former engine: {record.cli}")
+            self._store.note(f"operation {record.number} was not finished by the previous engine: {record.cli}")
 
     def beat(self) -> None:
         """Store that this engine runs and which consoles it holds, about once a second."""
@@ -193,7 +193,7 @@ class PreviousEngine:
             self._spawn(self._take_back(node), f"reconnect the console of {node}, which the last engine had left open")
 
     async def _take_back(self, node: str) -> None:
-        self._store.note("console connected again: the last engine crashed", node)
+        self._store.note("console reconnected: the last engine crashed", node)
         try:
             await self._consoles.reopen(node, ClientId(0, "engine", "engine"), takeover=True)
         except BmcError as error:

@@ -18,7 +18,7 @@ SHARE = 0.8
 OTHER = (
     "another client holds nearly every serial console. A second engine may be using this rack, from another host or "
     "with a copy of the inventory. Two engines do not see each other's operations and locks, and may take two voters "
-    "down at once. End one of them (plasmatui engine stop) and share the other, or set policy.shared"
+    "down at once. Stop one of them (plasmatui engine stop) and share the other, or set policy.shared"
 )
 
 _WANTED = (ConsoleStatus.OPEN, ConsoleStatus.HELD, ConsoleStatus.CONNECTING, ConsoleStatus.WAITING)

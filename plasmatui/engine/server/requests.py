@@ -317,7 +317,7 @@ class RequestHandler:
         running = self._runner.running
         if running and not force:
             numbers = ", ".join(map(str, running))
-            return f"operation {numbers} is running. Wait for its end, or add --force to stop the engine anyway"
+            return f"operation {numbers} is running. Wait for it to finish, or add --force to stop the engine anyway"
         self._store.audit(user, "", "stop the engine", "begun", origin=origin)
         self._control.stop(f"{user} stopped it")
         return ""

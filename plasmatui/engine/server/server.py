@@ -206,7 +206,7 @@ class Server:
             if standing.role.covers(REQUEST_ROLES[wire.StopEngine]):
                 refused = self._handler.end(user, Origin(peer.uid, "another version"), force=asked.force)
             else:
-                refused = f"{user} is {standing.role} here: only an admin may end the engine"
+                refused = f"{user} is {standing.role} here: only an admin may stop the engine"
         return greeting.Engine(__version__, wire.PROTOCOL, os.getpid(), refused)
 
     async def _stand(self, peer: Peer) -> tuple[wire.Goodbye | None, Standing | None]:
@@ -216,10 +216,10 @@ class Server:
         except RefusedError as error:
             return wire.Goodbye("peer", str(error)), None
         if len(self._sessions) >= MAX_CLIENTS:
-            return wire.Goodbye("peer", f"{MAX_CLIENTS} clients are attached already: end some of them"), None
+            return wire.Goodbye("peer", f"{MAX_CLIENTS} clients are already connected: close some of them"), None
         uids = Counter(session.peer.uid for session in self._sessions.values())
         if peer.uid not in (0, os.getuid()) and uids[peer.uid] >= MAX_OF_A_USER:
-            return wire.Goodbye("peer", f"user {peer.uid} has {MAX_OF_A_USER} clients attached: end some"), None
+            return wire.Goodbye("peer", f"user {peer.uid} has {MAX_OF_A_USER} clients connected: close some"), None
         return None, standing
 
     def _end(self, writer: asyncio.StreamWriter) -> None:
@@ -266,7 +266,7 @@ def _version(protocol: int, version: str) -> wire.Goodbye:
     return wire.Goodbye(
         "version",
         f"the engine is plasmatui {__version__} (protocol {wire.PROTOCOL}), this program is {clean_line(version, 32)} "
-        f"(protocol {protocol}). This program can neither use nor stop that engine. When no operation runs, end it "
-        f"with `kill {os.getpid()}`, or with `engine stop` of the plasmatui that started it. The next command then "
-        "starts a new engine",
+        f"(protocol {protocol}). This program can neither use nor stop that engine. When no operation is running, "
+        f"stop it with `kill {os.getpid()}`, or with `engine stop` of the plasmatui that started it. The next command "
+        "then starts a new engine",
     )

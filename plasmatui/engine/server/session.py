@@ -195,8 +195,8 @@ class Session:
             text = f"the engine failed on this request ({type(error).__name__}); its log has the details"
             if isinstance(error, ImportError):  # modules are loaded on first use, and an update replaced them
                 text += (
-                    ". Was plasmatui updated while it runs? Then run `plasmatui engine stop`, and the next command "
-                    "starts a new engine."
+                    ". Was plasmatui updated while it was running? Then run `plasmatui engine stop`, and the next "
+                    "command starts a new engine."
                 )
             problem = wire.Problem("internal", text)
         frame = wire.encode(wire.Reply(request.id, body, problem))

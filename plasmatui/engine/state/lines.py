@@ -113,7 +113,7 @@ def _lock(before: NodeState, payload: LockChanged) -> str:
         return ""
     if payload.lock is not None:
         return f"locked by {payload.lock.who}: {payload.lock.reason}"
-    return f"unlocked by {payload.by}" if payload.by else "its lock ended"
+    return f"unlocked by {payload.by}" if payload.by else "its lock expired"
 
 
 def boot_words(boot: BootDevice | None) -> str:
@@ -129,7 +129,7 @@ def boot_words(boot: BootDevice | None) -> str:
 def _operation(number: int, record: NodeRecord) -> str:
     """Describe a node's state in an operation: "done in operation 7: off -> on". Other nodes may go on."""
     if not record.state.ended:
-        return f"operation {number} begins"
+        return f"operation {number} started"
     change = f"{record.before} -> {record.after}" if record.before and record.after else record.after
     told = (record.message, change) if record.state is OperationState.FAILED else (change, record.message)
     detail = "; ".join(part for part in told if part)
@@ -150,13 +150,13 @@ def _console(before: ConsoleState, after: ConsoleState) -> str:
     parts: list[str] = []
     if before.pen != after.pen:
         if after.pen is not None:
-            parts.append(f"{after.pen.user} ({after.pen.terminal}) is typing on the console")
+            parts.append(f"{after.pen.user} ({after.pen.terminal}) opened the console for input")
         elif before.pen is not None:
-            parts.append(f"{before.pen.user} ({before.pen.terminal}) stopped typing on the console")
+            parts.append(f"{before.pen.user} ({before.pen.terminal}) released the console")
     if before.recording and not after.recording and after.status is ConsoleStatus.OPEN:
         parts.append(f"console is not recorded: {after.message}")
     elif after.recording and not before.recording and before.status is after.status is ConsoleStatus.OPEN:
-        parts.append("console is recorded again")
+        parts.append("console recording resumed")
     elif (before.status, before.finding) != (after.status, after.finding):
         if after.status is ConsoleStatus.OPEN:
             parts.append("console open")

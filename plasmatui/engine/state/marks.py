@@ -132,7 +132,7 @@ class MarkRequests:
         """
         locked = self.against(nodes, session.id.origin)
         if locked and not break_lock:
-            self._audit_refusal(session, nodes, "an act on it", locked)
+            self._audit_refusal(session, nodes, "an action on it", locked)
             may = (
                 "To override the lock, add --break-lock."
                 if session.role is Role.ADMIN
@@ -293,10 +293,10 @@ class MarkRequests:
 def _going_on(number: int, order: str, finishes: bool, nodes: str) -> str:
     if finishes:
         return (
-            f"operation {number} ({order}) has already started on {nodes}, and continues. To end it, run `plasmatui "
-            f"ops cancel {number}`"
+            f"operation {number} ({order}) has already started on {nodes}, and will continue. To cancel it, run "
+            f"`plasmatui ops cancel {number}`"
         )
-    return f"operation {number} ({order}) has not touched {nodes} yet, and will not while the lock stands"
+    return f"operation {number} ({order}) has not touched {nodes} yet, and will not while the lock is held"
 
 
 def is_own(lock: NodeLock, origin: Origin) -> bool:

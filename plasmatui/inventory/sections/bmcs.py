@@ -208,7 +208,7 @@ def read_bmcs(
 def _entries(node: Node, settings: BmcDefaults, count: int, own: tuple[str, ...]) -> list[BmcEntry]:
     """Build one entry per node. `own` holds the keys that are set beside the address."""
     if isinstance(node, Scalar) and "@" in node.text:  # what stands before it may be a password: not printed
-        raise WrongError(node, "a login in the address", "the address alone, with username: and password: beside it")
+        raise WrongError(node, "a login in the address", "only the address, with username: and password: beside it")
     url = _URL.fullmatch(node.text) if isinstance(node, Scalar) else None
     if url is not None:
         settings = _of_url(node, url, settings, own)

@@ -11,8 +11,8 @@ findings:
       Read the event log and the sensors: `plasmatui sel NODE`, `plasmatui sensors NODE`. Reseat or replace the part
       that they name, then switch the machine off and on.
     seen: >-
-      The firmware's self-test or the kernel names a part, and the boot does not go on. The engine also reads the BMC's
-      event log when a boot stops or is silent, and uses the records that were written during that boot.
+      The firmware's self-test or the kernel names a part, and the boot does not continue. The engine also reads the BMC's
+      event log when a boot stops or prints nothing, and uses the records that were written during that boot.
     example:
       - 'mce: [Hardware Error]: CPU 3: Machine Check Exception: 5 Bank 4: be00000000800400'
     console:

@@ -16,8 +16,8 @@ findings:
     cause: The kernel crashed or hangs.
     remedy: >-
       The stack trace usually names a driver. Boot another kernel, or block that module (`modprobe.blacklist=`). If
-      other machines run this kernel well, test the memory and read `plasmatui sel NODE`.
-    seen: The kernel reports an oops, a bug or a lockup, and the boot does not go on.
+      other machines boot this kernel, test the memory and read `plasmatui sel NODE`.
+    seen: The kernel reports an oops, a bug or a lockup, and the boot does not continue.
     example:
       - '[    3.204000] BUG: kernel NULL pointer dereference, address: 0000000000000008'
     console:
@@ -99,7 +99,7 @@ findings:
     remedy: >-
       Run `df -h` on the console (`plasmatui console NODE`). If a tmpfs or rootfs is full, use a smaller image or add
       memory (RAM). If a disk is full, enlarge its partition. If nothing is full, correct the file's name or path.
-    seen: A program cannot create a file or has no space for it, and the boot does not go on.
+    seen: A program cannot create a file or has no space for it, and the boot does not continue.
     example:
       - 'cp: error writing ''/run/root.img'': No space left on device'
     console:
@@ -322,7 +322,7 @@ findings:
       Boot a rescue system (`plasmatui boot NODE`), check the disk (`smartctl -a`) and copy what matters. Then repair
       the file system with its `fsck` (XFS: `xfs_repair`).
     recipe: {page: repair, heading: Rescue a system}
-    seen: The kernel or `fsck` reports errors in a file system, and the boot does not go on.
+    seen: The kernel or `fsck` reports errors in a file system, and the boot does not continue.
     example:
       - '/dev/sda2: UNEXPECTED INCONSISTENCY; RUN fsck MANUALLY.'
     console:
@@ -349,7 +349,7 @@ findings:
     severity: error
     cause: The system cannot open the pool, array or volume with its files.
     remedy: Open the console (`plasmatui console NODE`), and compare the disks that it sees with its configuration.
-    seen: ZFS, mdadm, LVM, cryptsetup or mount refuses, and the boot does not go on.
+    seen: ZFS, mdadm, LVM, cryptsetup or mount refuses, and the boot does not continue.
     example:
       - 'cannot import ''rpool'': no such pool available'
     console:

@@ -7,7 +7,7 @@ findings:
     remedy: >-
       Check on the console that the machine and sshd run. An installer's image must hold the public key of `ssh.key` in
       the inventory.
-    seen: The connection to port 22 is refused or dropped, the key is not accepted, or the host key is not known.
+    seen: The connection to port 22 is refused or dropped, the key is not accepted, or the host key is unknown.
     example:
       - 'ssh to node07 (installer, 10.0.100.57 port 22): connection refused. Check that sshd runs there and can be reached'
       - 'ssh to node07 (installer, 10.0.100.57 port 22): key ~/.ssh/id_ed25519 for user root is not accepted. Add the public key to authorized_keys there'
@@ -28,7 +28,7 @@ findings:
 
   - id: ssh-lost
     severity: error
-    cause: An SSH connection broke while a command ran, so its result is not known.
+    cause: An SSH connection broke while a command ran, so its result is unknown.
     remedy: >-
       Check whether the node restarted (`plasmatui timeline NODE`), and look at its console.
     seen: The SSH connection ends, or its keep-alives are not answered, before the command's exit status arrives.

@@ -29,7 +29,7 @@ findings:
     cause: The wrong system has booted, probably an old one on another disk.
     remedy: >-
       Put the node's disk first in the boot order: run `plasmatui bootdev bios NODE` and `plasmatui power cycle NODE`,
-      and change the order in `plasmatui console NODE`. The node's own system needs no new installation.
+      and change the order in `plasmatui console NODE`. The node's own system does not need reinstalling.
     recipe: {page: troubleshooting, heading: other-system}
     seen: >-
       The login prompt has another host's name, or another distribution greets, and nothing answers on SSH with the
@@ -39,7 +39,7 @@ findings:
 
   - id: shutdown-hangs
     severity: error
-    cause: The running system does not finish its shutdown, so the next boot has not begun.
+    cause: The running system does not finish its shutdown, so the next boot has not started.
     remedy: >-
       See what the shutdown waits for in `plasmatui console NODE`, such as a mount whose server is gone. If no data
       remains to be written, run `plasmatui power cycle NODE`.

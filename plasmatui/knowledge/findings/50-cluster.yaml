@@ -5,7 +5,7 @@ findings:
     severity: error
     cause: A service of the cluster does not answer.
     remedy: >-
-      Run `plasmatui ssh NODE systemctl --failed` and read the journal of the service. If it runs, check the firewall
+      Run `plasmatui ssh NODE systemctl --failed` and read the journal of the service. If it is up, check the firewall
       and the port under `services` in the inventory.
     seen: >-
       A service's health URL does not answer, although the node is on, was in the cluster, and is in no boot or
@@ -29,8 +29,8 @@ findings:
     remedy: Check its power cords, its PDU and its switch. If its BMC answers, open `plasmatui console NODE`.
     recipe: {page: repair, heading: Bring back a node that is down}
     seen: >-
-      SSH, and either the BMC or all services, have been silent for 2 minutes (5 during a boot). Or the system vanished
-      2 minutes ago without a shutdown. Nodes that fell silent at the same time are down, too.
+      SSH, and either the BMC or all services, have not responded for 2 minutes (5 during a boot). Or the system vanished
+      2 minutes ago without a shutdown. Nodes that became unreachable at the same time are down, too.
     example:
       - neither its BMC nor its system answers
 
@@ -55,7 +55,7 @@ findings:
     cause: The installed system accepts no login over SSH.
     remedy: Open `plasmatui console NODE`. If the node is meant to be unavailable, run `plasmatui drain NODE`.
     recipe: {page: repair, heading: Bring back a node that is down}
-    seen: The node refuses the SSH key, or has been silent for 5 minutes (15 during a boot).
+    seen: The node refuses the SSH key, or has not responded for 5 minutes (15 during a boot).
     example:
       - 'ssh to node07: no route to host'
 
@@ -72,7 +72,7 @@ findings:
       A node that holds a system has booted an installer. Only `plasmatui boot NODE` begins a rescue; a failed or
       cancelled operation does not.
     example:
-      - its last boot has ended in an installer
+      - its last boot ended in an installer
 
   - id: restarted
     severity: warning
@@ -113,7 +113,7 @@ findings:
     disk_recipe: {page: disks, heading: Replace a drive that the BMC reports}
     seen: >-
       A sensor of a running machine is critical, a power supply or drive has a warning, redundancy is lost, a power
-      supply or fan that was there is gone, or a RAID controller is critical although its drives are well.
+      supply or fan that was there is gone, or a RAID controller is critical although its drives are healthy.
     example:
       - 'PSU2 Status: critical, Present, Power input lost'
 
@@ -124,7 +124,7 @@ findings:
     remedy: After the repair, delete the part's name from the node's `ignore_sensors`.
     seen: A part has a fault, and `ignore_sensors` names it.
     example:
-      - 'PSU2 Status: it was there, and is gone'
+      - 'PSU2 Status: no longer present'
 
   - id: source-unreadable
     severity: error
@@ -227,7 +227,7 @@ findings:
     machine: disk
     cause: An optional file system is not mounted.
     remedy: >-
-      If a person unlocks or plugs in this disk after each boot, do that now. To end this warning for good, list the
+      If a person unlocks or plugs in this disk after each boot, do that now. To disable this warning, list the
       mount point in the node's `ignore_sensors`. The option `noauto` also ends it, but then no boot mounts the disk.
     recipe: {page: disks, heading: Bring back a missing file system}
     seen: >-
@@ -256,11 +256,11 @@ findings:
       failure does not matter, list the unit in `policy.ignore_units`.
     recipe: {page: services, heading: Fix a failed unit}
     seen: >-
-      For two minutes, a unit has been failed, or has kept crashing and restarting. A run that ends well is no crash.
+      For two minutes, a unit has been failed, or has kept crashing and restarting. A clean exit is not a crash.
       Units of `policy.ignore_units`, users' sessions, and the getty of a serial port that does not exist do not count.
     example:
       - backup.service has failed (exit-code)
-      - app.service crashes, and systemd restarts it
+      - app.service keeps crashing, and systemd is restarting it
 
   - id: unit-warning
     severity: warning
@@ -298,7 +298,7 @@ findings:
   - id: quorum-lost
     severity: error
     cause: A raft group has lost its majority.
-    remedy: Bring the missing voters back first. Do not stop or restart a voter that still runs.
+    remedy: Bring the missing voters back first. Do not stop or restart a voter that is still running.
     seen: Fewer voters of a raft group are healthy than its majority needs.
     example:
       - 'chainfire: its majority is lost: 1 of 3 voters healthy'

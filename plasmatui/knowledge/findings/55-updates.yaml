@@ -115,14 +115,14 @@ findings:
     severity: warning
     cause: Services run on a drained node, because it was booted or they were started by hand.
     remedy: Stop the services with `plasmatui drain NODE`, or end the drain with `plasmatui undrain NODE`.
-    seen: A service of a drained node answers while no operation works on the node.
+    seen: A service of a drained node answers while no operation is running on the node.
     example:
       - 'these services run: chainfire, flaredb'
 
   - id: no-capacity
     severity: error
     fails_again: true
-    cause: No node has enough free memory or cores for a virtual machine that must move. It still runs on its old node.
+    cause: No node has enough free memory or cores for a virtual machine that must move. It is still on its old node.
     remedy: >-
       Put drained nodes back into service, drain fewer at once, or stop the VM.
     seen: No other node has enough memory or CPUs for a virtual machine of the node that is drained.
@@ -159,7 +159,7 @@ findings:
 
   - id: uncertain
     severity: warning
-    cause: A step was started, but it is not known whether it took effect.
+    cause: A step was started, but it is unknown whether it took effect.
     remedy: >-
       Look at the machine first: `plasmatui power status NODE`, its console, `plasmatui ops show NUMBER`. If the
       operation waits for your decision, answer its question: `plasmatui ops release NUMBER NODE ANSWER`.

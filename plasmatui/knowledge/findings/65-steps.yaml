@@ -35,7 +35,7 @@ findings:
     severity: error
     fails_again: true
     step_error: true
-    cause: Somebody has locked the node, or an operation on another host has reserved it. The node was left alone.
+    cause: Someone has locked the node, or an operation on another host has reserved it. The node was not changed.
     remedy: >-
       Ask the person that the message names, and wait until the node is free. An admin can override the lock with
       `--break-lock`.

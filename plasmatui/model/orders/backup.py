@@ -42,9 +42,9 @@ class BackupOrder(BaseOrder, frozen=True, tag="backup"):
     live: Annotated[
         bool,
         Option(
-            "--live", "Do not stop services. The backup is then like a disk after a power failure.",
+            "--live", "Do not stop services. The backup is then only crash-consistent.",
             title="services", keys="r",
-            choices={False: "stopped meanwhile", True: "left running: as after a power failure"},
+            choices={False: "stopped during the copy", True: "left running: crash-consistent"},
         ),
     ] = False  # fmt: skip
     secrets: Annotated[
@@ -72,7 +72,7 @@ class BackupOrder(BaseOrder, frozen=True, tag="backup"):
     role=Role.ADMIN,
     paced=False,
     letter="r",
-    choice="restore: the others live",
+    choice="restore: the other voters are up",
     loss="Replaces their data.",
     sentence="Restore {} from a backup",
 )
@@ -87,7 +87,7 @@ class RestoreOrder(BaseOrder, frozen=True, tag="restore"):
     services: Services = ()
 
     def danger(self) -> str:
-        return "The backup replaces the present data of its services. The old data stays on the disk."
+        return "The backup will replace the current data of its services. The old data stays on the disk."
 
 
 @order(
@@ -96,7 +96,7 @@ class RestoreOrder(BaseOrder, frozen=True, tag="restore"):
     role=Role.ADMIN,
     paced=False,
     letter="c",
-    choice="recover the cluster: all is lost",
+    choice="recover the cluster: all voters lost their data",
     loss="Replaces their data.",
     sentence="Restore the cluster from a backup, on {}",
 )
@@ -111,4 +111,4 @@ class RecoverClusterOrder(BaseOrder, frozen=True, tag="recover-cluster"):
     backup: Place = ""
 
     def danger(self) -> str:
-        return "The backup replaces the present data of all voters, so whatever was written since is lost."
+        return "The backup will replace the current data of all voters, so whatever was written since will be lost."

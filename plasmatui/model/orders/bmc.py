@@ -31,7 +31,7 @@ class RestartBmcOrder(BaseOrder, frozen=True, tag="restart-bmc"):
     traits=Traits(retry=Retry.ALWAYS, goes_to_bmc=True),
 )
 class SetBiosOrder(BaseOrder, frozen=True, tag="set-bios"):
-    """Give SET the BIOS settings of their profiles, or of --set.
+    """Apply BIOS settings to SET, from their profiles or --set.
 
     The settings are read back, and apply at the next boot. Nothing is restarted. `plasmatui bios NODE` lists their
     names.

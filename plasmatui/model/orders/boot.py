@@ -41,7 +41,7 @@ INSTALL = Act(
 class BootOrder(BaseOrder, frozen=True, tag="boot"):
     """Boot SET from the network and wait for the installer.
 
-    Sets the boot device, switches the machine on (or off and on), and waits until the installer answers on SSH.
+    Sets the boot device, powers the machine on (or power-cycles it), and waits until the installer answers on SSH.
     """
 
     disk: Annotated[
@@ -63,8 +63,8 @@ class BootOrder(BaseOrder, frozen=True, tag="boot"):
 
     def wrong(self) -> str:
         if self.netboot and (self.disk or self.image):
-            return "--netboot excludes --disk and --image"
-        return "--disk and --image exclude each other" if self.disk and self.image else ""
+            return "--netboot cannot be used with --disk or --image"
+        return "--disk and --image cannot be used together" if self.disk and self.image else ""
 
     def brief(self) -> str:
         return "boot from disk" if self.disk else f"boot {self.netboot or 'installer'}"
@@ -99,7 +99,7 @@ class InstallOrder(BaseOrder, frozen=True, tag="install"):
     """Disks that were shown and confirmed, filled in by the plan. A node with other disks is not changed."""
     kexec: Annotated[
         bool,
-        Option("--kexec", "Start the installer from the Linux that runs now. Needs neither BMC nor network boot."),
+        Option("--kexec", "Start the installer from the running Linux system. Needs neither BMC nor network boot."),
     ] = False
     flake: Flake = msgspec.UNSET
     nix_path: NixPath = msgspec.UNSET
@@ -116,7 +116,7 @@ class InstallOrder(BaseOrder, frozen=True, tag="install"):
     traits=INSTALLATION,
 )
 class ProvisionOrder(BaseOrder, frozen=True, tag="provision"):
-    """Make bare machines members of the cluster.
+    """Install bare machines and join them to the cluster.
 
     Boots the installer, installs, boots the new system, and waits until the node is healthy in the cluster.
     """

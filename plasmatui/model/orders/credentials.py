@@ -18,7 +18,7 @@ from plasmatui.model.words import Role
     traits=Traits(retry=Retry.ALWAYS),
 )
 class CertsRotateOrder(BaseOrder, frozen=True, tag="certs-rotate"):
-    """Give nodes new certificates, one service after the other.
+    """Give nodes new certificates, one service at a time.
 
     The cluster's CA issues them. A service that does not present its new certificate gets the old one back. Without
     SET, all nodes are changed.

@@ -27,21 +27,21 @@ REPLACE = Act(
 class RecoverOrder(BaseOrder, frozen=True, tag="recover"):
     """Find out what is wrong with nodes, and repair them.
 
-    A node that is down is switched on, unlocked or restarted, until its system runs. Power is cut only if the machine
+    A node that is down is powered on, unlocked or restarted until its system is up. Power is cut only if the machine
     is dead. Nothing is wiped.
 
-    On a node that runs, it starts the units that do not run, and then reboots it. Such nodes are rebooted one at a
-    time, and no other follows if that has not helped. Last, it tries the previous system, unless the service has worked
-    on the present one. A rollback that does not help is undone.
+    On a node that is up, it first starts the units that are not running, and then tries a reboot. Such nodes are
+    rebooted one at a time, and the rest are skipped if a reboot does not help. Finally, it tries the previous system,
+    unless the service has worked on the current one. A rollback that does not help is undone.
 
-    If the node no longer boots, the network installer (on a rented server, the hoster's rescue system) selects the last
-    good generation for one boot. That generation stays if the node is then healthy.
+    If the node no longer boots, the network installer (on a rented server, the provider's rescue system) selects the
+    last good generation for one boot. That generation stays if the node is then healthy.
     """
 
     reboots: Annotated[
         bool,
         Option(
-            "--no-reboot", "Only start the units that do not run. This needs no quorum.",
+            "--no-reboot", "Only start the units that are not running. This needs no quorum.",
             title="may reboot", keys="r", choices={True: "yes", False: "no"},
         ),
     ] = True  # fmt: skip
@@ -63,7 +63,7 @@ class RecoverOrder(BaseOrder, frozen=True, tag="recover"):
 class ReplaceOrder(BaseOrder, frozen=True, tag="replace"):
     """Replace dead nodes, under the same names.
 
-    The dead node is switched off and removed from the raft groups. Then the same machine or a new one is provisioned
+    The dead node is powered off and removed from the raft groups. Then the same machine or a new one is provisioned
     and joins. Replace one voter at a time. A node with a new board and its old disks needs only `accept`.
     """
 
@@ -86,7 +86,7 @@ class ReplaceOrder(BaseOrder, frozen=True, tag="replace"):
     traits=INSTALLATION,
 )
 class ReprovisionOrder(BaseOrder, frozen=True, tag="reprovision"):
-    """Install members of the cluster again.
+    """Reinstall members of the cluster.
 
     They are drained, removed from the cluster and provisioned. They come back under the same names.
     """
@@ -102,14 +102,14 @@ class ReprovisionOrder(BaseOrder, frozen=True, tag="reprovision"):
     role=Role.ADMIN,
     letter="d",
     choice="remove from cluster, with or without erasing",
-    loss="With --erase, it erases their disks.",
-    sentence="Remove {} from the cluster for good",
+    loss="--erase wipes their disks.",
+    sentence="Permanently remove {} from the cluster",
     traits=Traits(subjects=(Subject.WHOLE_NODE,), has_many_notes=True),
 )
 class DecommissionOrder(BaseOrder, frozen=True, tag="decommission"):
-    """Remove nodes from the cluster for good.
+    """Remove nodes from the cluster permanently.
 
-    They are drained, removed from the raft groups, switched off, and removed from the inventory. Their disks keep
+    They are drained, removed from the raft groups, powered off, and removed from the inventory. Their disks keep
     their data, unless --erase is given.
     """
 
@@ -143,7 +143,7 @@ class DecommissionOrder(BaseOrder, frozen=True, tag="decommission"):
     sentence="Accept the new hardware of {}",
 )
 class AcceptOrder(BaseOrder, frozen=True, tag="accept"):
-    """Accept that SET are the machines that answer now.
+    """Accept the current hardware and host names of SET.
 
     The finding identity-mismatch blocks operations when a node's BMC, address and name do not all belong to its known
     machine. If the inventory is right, as after a board swap, `accept` clears the finding. The machine is not changed.

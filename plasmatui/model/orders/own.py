@@ -5,11 +5,11 @@ from typing import Annotated
 from plasmatui.model.order import BaseOrder, Option, order
 
 
-@order("Own command", "a command that the inventory names", level=2, words="run", steps=("run", "hook-*"))
+@order("Custom command", "a command defined in the inventory", level=2, words="run", steps=("run", "hook-*"))
 class OwnOrder(BaseOrder, frozen=True, tag="own"):
-    """Run a command of your own for each node of SET.
+    """Run a custom command for each node of SET.
 
-    COMMAND is a name of `actions` in the inventory.
+    COMMAND is a name from `actions` in the inventory.
     """
 
     name: Annotated[str, Option("", value="COMMAND", title="command")]

@@ -40,7 +40,11 @@ class BootDeviceOrder(BaseOrder, frozen=True, tag="bootdev"):
     def wrong(self) -> str:
         if self.boot.image and self.boot.device not in (Device.CD, Device.HTTP):
             return "--image can be used only with cd or http"
-        return "--eject belongs to none" if self.boot.image == "" and self.boot.device is not Device.NONE else ""
+        return (
+            "--eject can be used only with none"
+            if self.boot.image == "" and self.boot.device is not Device.NONE
+            else ""
+        )
 
     def brief(self) -> str:
         return f"bootdev {self.boot.device}"
@@ -54,7 +58,7 @@ class BootDeviceOrder(BaseOrder, frozen=True, tag="bootdev"):
     traits=Traits(retry=Retry.ALWAYS, goes_to_bmc=True),
 )
 class IdentifyOrder(BaseOrder, frozen=True, tag="identify"):
-    """Switch on the identify light of SET."""
+    """Turn on the identify light of SET."""
 
     seconds: Annotated[
         int,
@@ -62,6 +66,6 @@ class IdentifyOrder(BaseOrder, frozen=True, tag="identify"):
             "--seconds", "How long it blinks.", "N", least=1, most=255,
             title="light", keys="lof", choices={15: "15 seconds", -1: "on", 0: "off"},
         ),
-        Option("--off", "Switch it off.", sets=0),
-        Option("--on", "Leave it on until it is switched off.", sets=-1),
+        Option("--off", "Turn it off.", sets=0),
+        Option("--on", "Leave it on until it is turned off.", sets=-1),
     ] = 15  # fmt: skip

@@ -32,9 +32,9 @@ class DrainOrder(BaseOrder, frozen=True, tag="drain"):
     traits=Traits(retry=Retry.ALWAYS, subjects=(Subject.DRAIN,), undone_by="drain"),
 )
 class UndrainOrder(BaseOrder, frozen=True, tag="undrain"):
-    """Bring drained SET back into service.
+    """Return the drained nodes of SET to service.
 
-    Nodes that are off are switched on first.
+    Nodes that are off are powered on first.
     """
 
     off: tuple[str, ...] = ()

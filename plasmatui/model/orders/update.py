@@ -14,7 +14,7 @@ MAX_COMMAND = 8000
 RUN_TIMEOUT = 3600
 """Seconds. A release's upgrade, or the firmware of a BMC, can take most of an hour."""
 
-_BATCH = "How many non-voting nodes go at once. Voters and each profile's first node go alone."
+_BATCH = "Number of non-voting nodes at a time. Voters and each profile's first node always go one at a time."
 Batch = Annotated[
     int, Option("--batch", _BATCH, "N", least=1, title="workers at once", keys="b", choices=(1, 2, 4, 8, 16))
 ]
@@ -39,13 +39,13 @@ Soak = Annotated[
 Confirm = Annotated[
     int,
     Option(
-        "--confirm-ssh", "A node that does not answer on SSH within this time returns to its old system.",
+        "--confirm-ssh", "A node that does not answer on SSH within this time rolls back to its old system.",
         "SECONDS", least=10, most=3600,
     ),
 ]  # fmt: skip
 IgnoreUnits = Annotated[
     tuple[str, ...],
-    Option("--ignore-unit", "Accept that this unit fails; * is a wildcard. Can be repeated.", "UNIT"),
+    Option("--ignore-unit", "Ignore failures of this unit; * is a wildcard. Can be repeated.", "UNIT"),
 ]
 AnyTime = Annotated[bool, Option("--any-time", "Do not wait for a maintenance window.")]
 WithoutWayBack = Annotated[
@@ -61,7 +61,7 @@ WithoutWayBack = Annotated[
 
 @order(
     "Roll out an update",
-    "to the systems of the flake, rolling",
+    "to the systems in the flake, rolling",
     level=2,
     key="O",
     paced=False,
@@ -70,9 +70,9 @@ WithoutWayBack = Annotated[
 class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     """Update SET to the systems in the inventory's flake.
 
-    Everything is built and copied first. Then one node after the other activates its new system. If a node is unhealthy
-    afterwards, it rolls back by itself, and no further node is updated. --parallel sets how many systems are copied at
-    once.
+    Everything is built and copied first. Then the nodes activate their new systems in turn. If a node is unhealthy
+    afterwards, it rolls back automatically, and no further node is updated. --parallel sets how many systems are copied
+    at once.
     """
 
     batch: Batch = 1
@@ -97,7 +97,7 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     busy: tuple[str, ...] = ()
     """Nodes with pods or jobs, which come after the empty ones, filled in by the plan."""
     next_boot: Annotated[
-        bool, Option("--next-boot", "Use the new system from the next boot on. It is not tested now.")
+        bool, Option("--next-boot", "Activate the new system at the next boot. It is not tested now.")
     ] = False
     keep_going: Annotated[bool, Option("--keep-going", "Update the others if a node's system does not build.")] = False
     substitute: Annotated[
@@ -131,14 +131,14 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
 
 @order(
     "Reboot, or rolling maintenance",
-    "node by node, and first runs your command for packages or firmware, if any",
+    "node by node, optionally after your package or firmware update command",
     level=2,
     work="restart",
     paced=False,
     traits=Traits(subjects=(Subject.RESTART,), implies_boot=True),
 )
 class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
-    """Reboot SET, one node after the other.
+    """Reboot SET, one node at a time.
 
     Each node is drained of VMs, pods and jobs, then reboots through its operating system. If it does not come back
     healthy, no further node is rebooted. --run updates firmware or packages between the drain and the reboot.
@@ -165,14 +165,15 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
     run_timeout: Annotated[
         int,
         Option(
-            "--run-timeout", "Time after which a node whose command still runs is held. The command is never ended.",
+            "--run-timeout",
+            "Hold a node whose command is still running after this time. The command is never killed.",
             "SECONDS", least=1, most=7 * 86400,
         ),
     ] = RUN_TIMEOUT  # fmt: skip
     if_needed: Annotated[
         bool,
         Option(
-            "--if-needed", "Reboot only the nodes that say that they need it. With --run, ask after the command.",
+            "--if-needed", "Reboot only the nodes that report that they need it. With --run, check after the command.",
             title="reboot only if needed", keys="i", choices={False: "[ ]", True: "[x]"}, first_page=True,
         ),
     ] = False  # fmt: skip
@@ -187,7 +188,7 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
         return ""
 
     def danger(self) -> str:
-        return f"The command cannot be rolled back. It runs as root: {escaped(self.run)}" if self.run else ""
+        return f"The command cannot be rolled back. It will run as root: {escaped(self.run)}" if self.run else ""
 
     def turns(self, copies: int) -> str:
         """See `BaseOrder.turns`."""
@@ -217,7 +218,7 @@ class RollbackTarget(msgspec.Struct, frozen=True):
     traits=Traits(retry=Retry.ALWAYS, subjects=(Subject.GENERATION,), undone_by="rollback"),
 )
 class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
-    """Return SET to an earlier generation of its system.
+    """Roll SET back to an earlier system generation.
 
     Unhealthy nodes go first, together. The other nodes are drained and switched one by one, and switch back if they
     become unhealthy. Maintenance windows are ignored. --parallel N is like --batch N, but does not try one node of each
@@ -234,14 +235,14 @@ class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
     next_boot: Annotated[
         bool,
         Option(
-            "--next-boot", "Use that generation from the next boot on. Nothing is restarted now.",
+            "--next-boot", "Activate that generation at the next boot. Nothing is restarted now.",
             title="takes effect", keys="w", choices={False: "now", True: "at the next boot"},
         ),
     ] = False  # fmt: skip
     reboot: Annotated[
         bool,
         Option(
-            "--reboot", "Reboot the node if the generation has another kernel, or if --next-boot is given.",
+            "--reboot", "Reboot the node if the generation has a different kernel, or if --next-boot is given.",
             title="reboot where needed", keys="b", choices={False: "no", True: "yes"},
         ),
     ] = False  # fmt: skip

@@ -98,7 +98,7 @@ class Status(msgspec.Struct, frozen=True):
     def summary(self) -> str:
         """Where addresses come from, in words."""
         if self.mode is None:
-            return "HTTP alone; no DHCP or TFTP request is answered"
+            return "HTTP only; no DHCP or TFTP request is answered"
         if self.closed is not None:
             return "DHCP for the nodes that have an address; new ones get none"
         if self.mode is Mode.DHCP:

@@ -209,7 +209,7 @@ class _Words:
             name = self._words[self._at].text
             if name not in ("true", "false", "nil"):
                 if name not in FUNCTIONS and name not in ("and", "or"):
-                    raise self._wrong(f"function {name!r} is not known")
+                    raise self._wrong(f"function {name!r} is unknown")
                 function = name
                 self._at += 1
         operands = []

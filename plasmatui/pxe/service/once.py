@@ -155,7 +155,9 @@ class BootStates:
                     f"{VERSION}): use that one"
                 )
         except (msgspec.DecodeError, ValueError, RecursionError) as error:
-            raise StateFileError(f"{self.path} is damaged ({error}); restore it, or remove it to begin anew") from error
+            raise StateFileError(
+                f"{self.path} is damaged ({error}); restore it, or remove it to start afresh"
+            ) from error
         except OSError as error:
             raise StateFileError(f"{self.path} cannot be read: {error.strerror or error}") from error
         self._known, self._signature = known, signature

@@ -102,7 +102,7 @@ def pattern(match: TextMatch | None) -> re.Pattern[bytes] | None:
         return re.compile(re.escape(match.text.encode()), flags)
     if repeats_repeats(match.text):
         raise PatternError(
-            f"{match.text}: a repeated group in which something repeats or has alternatives can take for ever"
+            f"{match.text}: a repeated group in which something repeats or has alternatives can take forever"
         )
     try:
         return re.compile(match.text.encode(), flags)

@@ -92,7 +92,7 @@ def _ipxe_loop(case: Case) -> Hit | None:
         again = max(scripts, key=lambda m: m.count)
         if facts.has(K.DISK_LOADER):  # the script has left, and the firmware's next network entry ran it again
             cause = "The boot script leaves for the disk, but the firmware boots from the network again and again."
-            remedy = "See that a disk has a system and is in the boot order."
+            remedy = "Make sure that a disk has a system and is in the boot order."
             endless = again.count > 2 * NETWORK_ENTRIES  # a console names each script twice
             return Hit(cause, [again.first, again.last], remedy, stage=Stage.IPXE_SCRIPT) if endless else None
         return Hit(

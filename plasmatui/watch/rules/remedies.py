@@ -153,14 +153,14 @@ MUTE_KEXEC: Final = (
     "Check that the new kernel's arguments name this console (`console=`). If it does not answer on the network "
     "either, the hardware did not take the change: boot the installer from the network instead (`plasmatui boot NODE`)."
 )
-HUNG: Final = "If it hangs there, check what that line names. It may also go on at another console."
+HUNG: Final = "If it hangs there, check what that line names. Its output may also continue on another console."
 HUNG_LOADER: Final = (
-    "If it hangs there, check that the loader or image of that line is complete and built for this machine. It may "
-    "also go on at another console or speed."
+    "If it hangs there, check that the loader or image of that line is complete and built for this machine. Its "
+    "output may also continue on another console or speed."
 )
 HUNG_KERNEL: Final = (
-    "If it hangs there, the kernel may go on at another console: make this one the last `console=`. Else try another "
-    "kernel, or boot once with `nomodeset initcall_debug ignore_loglevel` to see the driver."
+    "If it hangs there, the kernel may be writing to another console: make this one the last `console=`. Otherwise "
+    "try another kernel, or boot once with `nomodeset initcall_debug ignore_loglevel` to see the driver."
 )
 HUNG_SYSTEM: Final = (
     "If it hangs there, see what that step waits for (a disk, the network), and that this console is the last "
@@ -220,6 +220,6 @@ BESIDE: Final = (
     "for the server. The server's log shows the requested path."
 )
 INIT_CRASHED: Final = (
-    "Check that the image is complete, and built for this processor and kernel. If other machines run it well, read "
-    "`plasmatui sel NODE`, and test the memory."
+    "Check that the image is complete, and built for this processor and kernel. If other machines boot it "
+    "successfully, read `plasmatui sel NODE`, and test the memory."
 )

@@ -48,9 +48,9 @@ def _unknown(case: Case) -> Hit | None:
         return Hit(f"{cause}, and no rule knows why. {sentence}", lines, remedy, Severity.WARNING)
     recent = case.suspects(recent=True)
     if facts.ended or not recent:
-        return Hit(f"{cause}; the cause is not known.", lines, severity=Severity.INFO)
+        return Hit(f"{cause}; the cause is unknown.", lines, severity=Severity.INFO)
     final = max(recent, key=lambda line: line.evidence.line)
-    cause = f"{cause}; the cause is not known. Its last words: {said(final)}"
+    cause = f"{cause}; the cause is unknown. Its last words: {said(final)}"
     return Hit(cause, [*lines, final], f"{_if_hung(case, final)} {remedy}", Severity.INFO)
 
 

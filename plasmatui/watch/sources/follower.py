@@ -158,9 +158,9 @@ class Follower:
         self.denied = isinstance(error, PermissionError)
         if self.denied:
             self.missing = (
-                f"{self.path}: permission denied; let user {os.getuid()} read it "
-                f"(group of the file, usually adm, for Kea _kea; or: setfacl -m u:{os.getuid()}:r {self.path}). "
-                "A new group counts after plasmatui engine stop, from a new login"
+                f"{self.path}: permission denied; let user {os.getuid()} read it (group of the file, usually adm, for "
+                f"Kea _kea; or: setfacl -m u:{os.getuid()}:r {self.path}). A new group takes effect after plasmatui "
+                "engine stop, from a new login"
             )
         elif isinstance(error, FileNotFoundError):
             self.missing = f"{self.path} does not exist yet"

@@ -78,7 +78,7 @@ def test_addresses_of_the_internet_are_not_asked(
 ) -> None:
     monkeypatch.setattr("plasmatui.offline.discovery.search", None)  # whatever happens, nothing is sent
     assert run(["discover", "4000::1"]) == 2  # of a range that is given to nobody (RFC 4291, section 2.4)
-    assert "address of the internet" in capsys.readouterr().err
+    assert "is a public address" in capsys.readouterr().err
 
 
 async def test_ssdp_names_another_port(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -46,14 +46,14 @@ def test_exit_code(states: tuple[CheckState, ...], code: int) -> None:
 def test_groups_with_failures_come_first_and_texts_are_clean() -> None:
     last = len(CHECKS) - 1
     text = plain(answers_lines(PLAIN, [
-        answer(0, OK, "3 loaders came"), answer(last, FAILED, "dhcp.log: \x1b]0;owned\x07 old", "see\nit"),
+        answer(0, OK, "3 loaders downloaded"), answer(last, FAILED, "dhcp.log: \x1b]0;owned\x07 old", "see\nit"),
         answer(last - 1, OK), answer(1, SKIPPED, "no server"),
     ]))  # fmt: skip
     assert "\x1b" not in text
     assert (
         text.index("x failed  log-recent") < text.index("+ ok      log-sources") < text.index("- skipped loader-arch")
     )
-    assert "tftp-loaders  boot loaders over TFTP: 3 loaders came" in text
+    assert "tftp-loaders  boot loaders over TFTP: 3 loaders downloaded" in text
     assert text.endswith("\n x 1 failed  + 2 ok  - 1 skipped")
 
 

@@ -159,7 +159,7 @@ def test_nodes_and_boots_of_a_moment(cli: Cli, engine: Served, now: float) -> No
     assert outcome.code == 0
     assert "loading kernel 5.0x usual" in " ".join(outcome.out.split())
     assert "node02" not in outcome.out
-    assert "no engine ran at that time, so this is the state at" in outcome.err
+    assert "no engine was running at that time, so this is the state at" in outcome.err
     (asked,) = engine.of(wire.AskPast)
     assert asked.at == now - 600
     data = cli("nodes", "--at", "10m", "--json").json

@@ -292,7 +292,7 @@ def test_engine_status_without_engine(cli: Cli) -> None:
 
 
 def test_engine_start_and_stop(cli: Cli, engine: Served) -> None:
-    assert "engine runs" in cli("engine", "start").out
+    assert "engine is running" in cli("engine", "start").out
     assert cli("engine", "stop").code == 0
     assert engine.engine.stopped.is_set()
 
@@ -305,7 +305,7 @@ def test_an_empty_set_is_never_every_node(cli: Cli, engine: Served) -> None:
 def test_engine_reload(cli: Cli, engine: Served) -> None:
     outcome = cli("power", "status", "node99")
     assert (outcome.code, "plasmatui engine reload" in outcome.err) == (2, True)
-    assert "again: " in cli("engine", "reload").out
+    assert "engine reloaded " in cli("engine", "reload").out
 
 
 def test_engine_stop_while_busy(cli: Cli, engine: Served) -> None:

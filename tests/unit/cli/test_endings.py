@@ -34,7 +34,7 @@ BAD_INPUT = [
     (("power", "explode", "node01"), 2, "explode"),
     (("power", "on", "node01", "--parallel", "0"), 2, "parallel"),
     (("bootdev", "pxe"), 2, "SET"),
-    (("identify", "node01", "--on", "--off", "--yes"), 2, "exclude"),
+    (("identify", "node01", "--on", "--off", "--yes"), 2, "cannot be used together"),
     (("console", "node[01-02]"), 2, "takes only one"),
     (("console", "node01", "--read-only", "--steal"), 2, "--steal"),
     (("powr",), 2, "power"),

@@ -78,7 +78,7 @@ def test_progress_line_begins_with_what_moves(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(following.time, "time", lambda: 112.0)
     running = (NodeRecord(name, RUNNING, (WIPE,)) for name in ("node01", "node03"))
     line = following.progress(provisioning(*running, NodeRecord("node02", OperationState.HELD)))
-    assert line == "operation 1, 12s: 0 of 3 done, 1 HELD, 2 running, node01 12s of usually 1m30s: 43%  formatting"
+    assert line == "operation 1, 12s: 0 of 3 done, 1 HELD, 2 running, node01 12s (usually 1m30s): 43%  formatting"
 
 
 def test_list_shows_operations_on_other_hosts(cli: Cli, engine: Served) -> None:

@@ -85,7 +85,7 @@ async def test_data_is_destroyed_by_the_phrase_alone(rack, cli) -> None:
 
         outcome = await cli("provision node[01-02] --detach", "wipe 2\n")
         assert (outcome.code, outcome.out.strip()) == (0, "operation 1 started")
-        assert "Everything on these disks is lost" in outcome.err
+        assert "Everything on these disks will be lost" in outcome.err
         for machine in world.rack.machines.values():
             assert machine.identity.disk.rpartition("/")[2] in outcome.err
         assert world.of(wire.StartOrder)[0].bases.keys() == {"node01", "node02"}, "it names the plan that was shown"
@@ -149,7 +149,10 @@ async def test_the_guard_is_overridden_by_the_name_of_the_cluster_alone(rack, cl
 
         await world.rack.set_fault("node01", "power-stuck")
         outcome = await cli(f"power off node01 --yes --detach --override-quorum {world.cluster}")
-        assert (outcome.code, "overridden. Without the override, it refuses: chainfire" in outcome.err) == (0, True)
+        assert (outcome.code, "overridden. Without the override, it would refuse: chainfire" in outcome.err) == (
+            0,
+            True,
+        )
         assert "To force it" not in outcome.err
         assert (await cli("ops show 1 --json")).json["operation"]["override"] is True
         await cli("ops cancel 1")

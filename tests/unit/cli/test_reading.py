@@ -70,7 +70,7 @@ def test_a_section_has_its_subsections_and_ends_before_the_next(typed):
         ("help --search=disk", 2, "does not take a value"),
         ("help --search", 2, "at least one word"),
         ("help --search (zebra[", 1, "no section of the manual"),
-        ("help --search --list disk", 2, "exclude each other"),
+        ("help --search --list disk", 2, "cannot be used together"),
     ],
 )
 def test_a_mistake_names_the_way_on(typed, line, code, message):
@@ -151,7 +151,7 @@ def test_the_summary_of_a_destructive_order_says_what_is_lost(typed, about):
         ("power node01 off", "Did you mean 'power off node01'?"),
         ("power shutdown node01", "Did you mean 'power soft'?"),
         ("ops cancle 3", "Did you mean 'ops cancel'?"),
-        ("certs zebra", "There are: "),
+        ("certs zebra", "Available commands: "),
     ],
 )
 def test_a_mistyped_command_gets_advice(typed, line, advice):

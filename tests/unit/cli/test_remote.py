@@ -78,7 +78,7 @@ def test_a_mistake_in_the_list_of_clusters_has_its_place_and_hides_no_other_line
 
 
 @pytest.mark.parametrize(
-    ("remote", "text"), [(Remote("room"), "the connection to room was lost"), (None, "the engine has ended")]
+    ("remote", "text"), [(Remote("room"), "the connection to room was lost"), (None, "the engine has exited")]
 )
 async def test_a_lost_link_is_not_called_the_end_of_the_engine(monkeypatch, capsys, remote, text):
     def lost(*_, **__):

@@ -86,7 +86,7 @@ def test_explain_from_the_inventory(cli: Cli, inventory: Path) -> None:
     assert cli("serve", "explain", "--mac", "52:54:00:00:00:01").code == 1
     assert "names no MAC" in cli("serve", "explain").out
     assert cli("serve", "installed", "node01").out == f"{MAC}: installed\n"
-    assert "is installed since" in cli("serve", "explain", "--mac", MAC).out
+    assert "has been installed since" in cli("serve", "explain", "--mac", MAC).out
 
 
 def test_states_are_said_and_listed(cli: Cli, store: Path) -> None:

@@ -345,7 +345,7 @@ STRANGER = Member("old", "", "10.0.0.9:2380", NOT_IN_INVENTORY)
             "node02",
             "node02 node03",
             "(node03 in transition). Taking node02 out leaves 1, and quorum needs 2",
-            "can lose no more voters; an operation works on node03",
+            "can lose no more voters; an operation is running on node03",
             "",
         ),
         (

@@ -46,7 +46,7 @@ def pin(key: str) -> Pinned:
 async def test_an_unknown_host_key_is_not_taken(inprocess: Rig) -> None:
     error = await refused(inprocess.hosts)
     assert (error.id, error.why, error.lasting) == ("ssh-refused", Why.UNKNOWN_KEY, True)
-    assert f"{fingerprint_of(public_key(inprocess.server)).sha256} (ssh-ed25519) is not known" in error.message
+    assert f"{fingerprint_of(public_key(inprocess.server)).sha256} (ssh-ed25519) is unknown" in error.message
     assert f"ssh -p {inprocess.server.port} root@127.0.0.1" in error.message
 
 

@@ -84,7 +84,7 @@ async def test_a_changed_host_key_is_never_accepted(sshd: Sshd) -> None:
 async def test_an_unknown_host_key_is_never_accepted(sshd: Sshd) -> None:
     for known in ([], [sshd.directory / "missing"]):
         connections = Connections(Ssh("root", str(sshd.directory / "id")), known_hosts=known)
-        with pytest.raises(CommandError, match="is not known") as caught:
+        with pytest.raises(CommandError, match="is unknown") as caught:
             await connections.commands(sshd.host).run(["true"])
         assert (caught.value.id, caught.value.lasting) == ("ssh-refused", True)
 

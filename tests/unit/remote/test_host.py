@@ -64,7 +64,7 @@ async def test_arguments_input_output_and_status_are_what_they_are(rig: Rig) -> 
 
 async def test_a_failure_is_told_with_its_last_lines_clean(rig: Rig) -> None:
     script = "i=0; while [ $i -lt 50 ]; do i=$((i+1)); echo line $i; done; printf '\\033[2Jbad \\377\\n' >&2; exit 4"
-    with pytest.raises(CommandFailedError, match=r"node01: sh -c .* ended with status 4") as caught:
+    with pytest.raises(CommandFailedError, match=r"node01: sh -c .* exited with status 4") as caught:
         await rig.hosts.system("node01").run(["sh", "-c", script], limit=10, check=True)
     assert (caught.value.id, caught.value.node, caught.value.status) == ("command-failed", "node01", 4)
     assert caught.value.argv == ("sh", "-c", script)
@@ -211,7 +211,7 @@ async def test_files_there_and_back(rig: Rig, tmp_path: Path) -> None:
     await host.put(local, str(there), mode=0o600, limit=30)
     assert there.read_bytes() == b""
     assert not [name for name in os.listdir(tmp_path) if name.endswith(".part")]
-    with pytest.raises(CommandFailedError, match="node01: write /nonexistent/x ended with"):
+    with pytest.raises(CommandFailedError, match="node01: write /nonexistent/x exited with"):
         await host.put(b"x", "/nonexistent/x", mode=0o600, limit=30)
     with pytest.raises(CommandFailedError, match="cat"):
         await host.get("/nonexistent/x", limit=30)

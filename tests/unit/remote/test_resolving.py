@@ -162,7 +162,7 @@ async def test_host_key_is_found_by_its_alias_in_the_users_own_file(site, server
     (tmp_path / "known").unlink()
     (tmp_path / "fleet").write_text(f"web {node.public_key}\n")
     block = f"Host n1\n HostName 127.0.0.1\n Port {node.port}\n IdentityFile {node.key_file}\n"
-    with pytest.raises(ConnectError, match="is not known"):
+    with pytest.raises(ConnectError, match="is unknown"):
         await site(f"{block} StrictHostKeyChecking no\n").system("n1").boot_id()
     assert (
         await site(f"{block} HostKeyAlias web\n UserKnownHostsFile ~/fleet {tmp_path}/fleet\n").system("n1").boot_id()

@@ -63,7 +63,7 @@ async def test_whom_it_trusts(tmp_path: Path) -> None:
         return caught.value.message
 
     async with serving() as login:
-        assert f"its host key {login.host_key} is not known" in await refused(replace(login, host_key=True))
+        assert f"its host key {login.host_key} is unknown" in await refused(replace(login, host_key=True))
         assert "does not match host_key" in await refused(replace(login, host_key="SHA256:" + "A" * 43))
         assert "refuses the password of admin" in await refused(login, "wrong")
         await (

@@ -61,7 +61,7 @@ def test_a_taken_port_of_an_existing_inventory_is_named_before_sudo(host):
     assert host.setup(*OPTIONS, "--no-services") == 0
     host.taken_ports, host.status = {8080}, Status(faults=(NOT_RUNNING,))
     assert host.setup("--yes") == 1
-    assert "another program uses TCP port 8080" in host.output
+    assert "another program is using TCP port 8080" in host.output
     assert "http_port: 8081" in host.output
     assert not host.ran()
 

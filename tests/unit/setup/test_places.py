@@ -56,7 +56,7 @@ async def test_a_service_without_tls_is_not_taken_for_an_https_url(monkeypatch):
 def test_a_name_that_leads_to_the_internet_is_not_asked(host, monkeypatch):
     monkeypatch.setattr("socket.getaddrinfo", lambda *_, **__: [(0, 0, 0, "", ("4000::1", 0))])
     assert host.setup(*OPTIONS, "--machines", "bmc.example:443") == 2
-    assert "bmc.example is an address of the internet" in host.output
+    assert "bmc.example is a public address" in host.output
 
 
 def test_a_plain_file_of_addresses_is_searched_and_those_that_are_silent_are_named(host):

@@ -51,7 +51,7 @@ def test_a_new_bmc_keeps_its_own_login_and_firmware(host, monkeypatch):
     ("words", "code", "message"),
     [
         ((*BOTH, "--names", "NODE01"), 2, "found 0 new names"),
-        ((*BOTH, "--password", "env:HOME"), 1, "is refused by"),
+        ((*BOTH, "--password", "env:HOME"), 1, "was refused by"),
         ((*BASIC, "--firmware", "bios"), 2, "set `firmware: bios`"),
         ((*FIRST, "--firmware", "bios"), 0, "have no effect: --firmware"),
         ((*FIRST, "--firmware", "uefi"), 0, "have no effect: --firmware"),

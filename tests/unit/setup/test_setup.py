@@ -73,7 +73,7 @@ def test_a_person_is_asked_again_after_each_mistake(host):
     )
     assert host.setup("--no-screen") == 0
     assert left == []
-    for message in ("no such file", "no BMC answers", "is refused by", "expected 2", "a host name", "lan0, bmc0"):
+    for message in ("no such file", "no BMC answers", "was refused by", "expected 2", "a host name", "lan0, bmc0"):
         assert message in host.output
     inventory = load(host.inventory)
     assert (list(inventory.nodes), inventory.pxe.interface) == (["n1", "n2"], "lan0")
@@ -86,8 +86,8 @@ def test_a_person_is_asked_again_after_each_mistake(host):
         ((*OPTIONS[:2], *OPTIONS[4:]), 2, "--password is missing"),
         ((*OPTIONS[:4], "--yes"), 2, "--interface is missing"),
         ((*OPTIONS, "--password", PASSWORD), 2, "expected env:NAME or file:PATH"),
-        ((*OPTIONS, "--password", "env:HOME"), 1, "is refused by 198.51.100.51"),
-        ((*OPTIONS, "--machines", "4000::1"), 2, "address of the internet"),
+        ((*OPTIONS, "--password", "env:HOME"), 1, "was refused by 198.51.100.51"),
+        ((*OPTIONS, "--machines", "4000::1"), 2, "is a public address"),
         ((*OPTIONS, "--names", "a,A"), 2, "--names"),
         ((*OPTIONS, "--read-only"), 4, "--read-only"),
     ],

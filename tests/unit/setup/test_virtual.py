@@ -112,7 +112,10 @@ def test_domains_whose_host_names_would_be_the_same_are_told_apart(host):
 def test_a_libvirt_that_refuses_is_named_with_its_group(host):
     host.program("virsh", "echo 'error: failed to connect to the hypervisor' >&2; exit 1")
     assert host.setup(*OPTIONS) == 2
-    assert "failed to connect to the hypervisor. See that libvirtd runs, and that you are in the group" in host.output
+    assert (
+        "failed to connect to the hypervisor. Make sure that libvirtd is running, and that you are in the group"
+        in host.output
+    )
 
 
 def test_virtual_bmcs_on_ports_of_one_address_keep_the_names_of_their_domains(host):
@@ -131,7 +134,7 @@ def test_a_person_is_asked_once_whether_to_trust_installers_without_a_console(ho
     assert host.setup("--machines", "none", "--names", "pc", "--interface", "lan0", "--no-screen") == 0
     assert (left, load(host.inventory).ssh.host_keys) == ([], setting)
     assert host.setup("--no-screen") == 0
-    assert "first sight" not in host.output
+    assert "first use" not in host.output
 
 
 def test_a_script_trusts_installers_only_by_its_option(host):

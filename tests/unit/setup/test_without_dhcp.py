@@ -53,7 +53,7 @@ def test_a_person_who_may_not_answer_dhcp_gives_the_addresses(host):
         ("--no-dhcp --addresses 192.0.2.254/24", "do not fit into 192.0.2.0/24"),
         ("--no-dhcp --addresses 203.0.113.51/24", "--gateway is missing"),
         ("--no-dhcp --addresses 203.0.113.51/24 --gateway 203.0.113.52", "which no machine has"),
-        ("--no-dhcp --proxy", "do not go with --no-dhcp"),
+        ("--no-dhcp --proxy", "cannot be used with --no-dhcp"),
         ("--addresses 192.0.2.51/24", "need --no-dhcp"),
     ],
 )

@@ -95,7 +95,7 @@ async def test_a_budget_that_lacks_pods_holds_one_that_is_not_ready(
     lacking["status"]["currentHealthy"], lacking["spec"]["unhealthyPodEvictionPolicy"] = healthy, policy
     kubernetes(answers, pods=[pod("n1") | {"status": {"phase": phase}}], budgets=[lacking])
     (cluster,) = workloads_of("kubernetes").clusters()
-    assert ("is held by its budget" in (await cluster.status())["n1"].work[0]) is held
+    assert ("is blocked by its budget" in (await cluster.status())["n1"].work[0]) is held
 
 
 async def test_a_poll_of_a_large_cluster_leaves_the_pods_uncounted(answers, workloads_of):

@@ -116,7 +116,7 @@ async def test_order_whose_answer_was_lost_is_not_sent_twice(server, watch, acti
         if action is PowerAction.OFF:
             await node.bmc.order_power(action)  # the power shows that it took effect
         else:
-            with pytest.raises(BmcError, match="whether it took effect is not known"):
+            with pytest.raises(BmcError, match="whether it took effect is unknown"):
                 await node.bmc.order_power(action)
     assert len(server.orders) == 1
 

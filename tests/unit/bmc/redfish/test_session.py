@@ -190,7 +190,7 @@ async def test_a_connection_that_drops_during_an_order_is_a_reset_and_the_order_
 ) -> None:
     controller = make()
     stub.on("POST", RESET, Reply(drop=True))
-    with pytest.raises(BmcError, match="whether it took effect is not known") as caught:
+    with pytest.raises(BmcError, match="whether it took effect is unknown") as caught:
         await controller.order_power(PowerAction.ON)
     assert caught.value.id == "bmc-reset"
     assert len(stub.seen("POST", RESET)) == 1

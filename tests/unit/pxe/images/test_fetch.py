@@ -118,7 +118,7 @@ def test_the_installer_is_published_with_the_public_key_and_without_a_private_on
     assert "ssh-keygen -lf" in credentials(site)["systemd.extra-unit.hostkey.service"]
     assert not find_missing(load(site.inventory)).image
     assert site.fetch(server[0]) == 0
-    assert "was there already" in capsys.readouterr().out
+    assert "already published" in capsys.readouterr().out
     assert not list(cache_root().iterdir())
 
 
