@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.node import BmcState, Finding, Node, NodeState, PowerState, StageState
@@ -45,6 +46,11 @@ def booting():
 
 def login(boot_id="first"):
     return NodeFacts(system=SystemFacts(time.time(), SystemKind.NIXOS, boot_id=boot_id))
+
+
+def failure(kind, error="ssh-lost", *, on="n1", **fields):
+    """Return operation 7, which failed on one node at second 100."""
+    return FailedOperation(7, kind, kind, 100.0, (NodeRecord(on, OperationState.FAILED, error=error),), **fields)
 
 
 def group(*healthy, leader="n2", **fields):

@@ -1,10 +1,14 @@
 """Which edits of the inventory are renames."""
 
+from dataclasses import replace
+from pathlib import Path
+
 import pytest
 
 from plasmatui.engine.identity.folders import Owners, move_folders
-from plasmatui.inventory.loader import load
-from plasmatui.inventory.renames import Machine, identify, new_names
+from plasmatui.inventory.loader import load, read
+from plasmatui.inventory.renames import Machine, identify, machines_of, new_names
+from tests.support.tables import table
 
 
 def machines(text):
@@ -42,6 +46,14 @@ CASES = {
     ),
     "its cards are in two entries": ("a mac=1 mac=2", "x mac=1, y mac=2", {}),
     "new machine at an old address": ("a mac=1 bmc=1", "x mac=2 bmc=1", {}),
+    "renamed, and its MAC is now known": ("a bmc=1", "x bmc=1 mac=1", {"a": "x"}),
+    "renamed, with = in its BMC's URL": ("a bmc=host?id=1", "x bmc=host?id=1", {"a": "x"}),
+    "renamed, with the NIC of an absent node": ("#a mac=1, b mac=1", "x mac=1", {"b": "x"}),
+    "back with a new BMC, and no MAC was known": ("#a bmc=1", "a bmc=2", {}),
+    "back with a new BMC, and a MAC that is listed twice": ("#a mac=1 bmc=1", "a mac=1 bmc=2, x mac=1", {}),
+    "new NIC": ("a mac=1", "a mac=2", {}),
+    "a rename, then a renumbered BMC": ("a mac=1, #b mac=2, c bmc=3, d bmc=4", "b mac=1, d bmc=3", {"a": "b", "b": ""}),
+    "a renumbered BMC, then a rename": ("a bmc=1, b bmc=2, c mac=3, #d mac=4", "b bmc=1, d mac=3", {"c": "d", "d": ""}),
 }
 
 
@@ -56,6 +68,10 @@ def test_new_names(before, now, expected):
         ("renamed", {}),
         ("back", {}),
         ("back with a new board", {}),
+        ("new NIC", {}),
+        ("back with a new board, by its BMC", {"a": "a"}),
+        ("the address of a known machine", {"x": "a"}),
+        ("renumbered BMCs", {"a": "b", "b": "c"}),
         ("renumbered", {"a": "b"}),
         ("replaced", {"a": "a"}),
         ("back with a new board, and nothing else is known", {"a": "a"}),
@@ -66,6 +82,35 @@ def test_new_names(before, now, expected):
 def test_doubts(case, doubts):
     before, now, _ = CASES[case]
     assert identify(machines(before), machines(now)).doubts == doubts
+
+
+MARKS = {
+    "nothing known": ("", ""),
+    "NIC": ('mac: "52:54:00:00:00:01"', "mac=52:54:00:00:00:01"),
+    "only stable disk names": ("disks: [/dev/disk/by-id/ata-1, /dev/sdb]", "disk=/dev/disk/by-id/ata-1"),
+    "addresses": (
+        "provisioning_ip: 10.0.0.1, production_ip: 10.0.1.1, ssh: {port: 22}",
+        "address=10.0.0.1/22 address=10.0.1.1/22",
+    ),
+    "forwarded SSH port": ("ssh: {address: gateway, port: 2201}", "address=gateway/2201"),
+    "BMC": ("bmc: 10.0.2.1", "bmc=10.0.2.1:623"),
+    "one system of a chassis": ("bmc: {address: chassis, driver: redfish, system: Blade X}", "bmc=chassis:443/Blade_X"),
+}
+
+
+def inventory_with(entry):
+    text = f"version: 1\ncluster: {{name: c}}\nbmc_defaults: {{username: u, password: p}}\nnodes: {{a: {{{entry}}}}}\n"
+    return read(Path("inventory.yaml"), text).inventory
+
+
+@table(MARKS)
+def test_marks_of_an_entry(entry, marks):
+    assert machines_of(inventory_with(entry)) == machines(f"a {marks}")
+
+
+def test_address_that_a_router_has_changed_is_not_an_edit():
+    observed = replace(inventory_with("provisioning_ip: 10.0.0.99"), moved={"a": "10.0.0.1"})
+    assert machines_of(observed) == machines_of(inventory_with("provisioning_ip: 10.0.0.1"))
 
 
 def test_a_rename_overwrites_no_secret(tmp_path):

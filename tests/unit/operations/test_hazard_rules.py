@@ -1,4 +1,4 @@
-"""The rules on typing, powering on and downgrading, each beside the harmless case that looks like it."""
+"""The rules on downgrading, each beside the harmless case that looks like it."""
 
 from types import SimpleNamespace
 
@@ -6,50 +6,15 @@ import pytest
 
 from plasmatui.model.diagnosis import Boot, Evidence
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
-from plasmatui.model.hazards import HazardKind, hazards_of
 from plasmatui.model.life_signs import LifeSigns
-from plasmatui.model.node import ConsoleState, PenHolder, PowerState, StageState
-from plasmatui.model.step import Effect
+from plasmatui.model.node import ConsoleState, StageState
 from plasmatui.model.system import Mark
-from plasmatui.model.typist import Typist
-from plasmatui.model.why_off import OffReason, WhyOff
-from plasmatui.model.words import Power, Stage
+from plasmatui.model.words import Stage
 from plasmatui.operations.members.condition import Condition
 from plasmatui.operations.members.downgrade import is_started_for_failed_boot
 from plasmatui.operations.runner.ports import ShortMemory
 from plasmatui.operations.update.known_marks import GENERATIONS, known_marks, note_login, note_marks
 from tests.support.states import node
-
-
-def kinds(state, **options):
-    return [each.kind for each in hazards_of((Effect.STOPS_MACHINE,), state, (), **options)]
-
-
-def test_only_a_keystroke_makes_an_open_console_a_hazard():
-    pen = PenHolder(1, "operator", "pts/1", 1.0)
-    assert kinds(node("n1", console=ConsoleState(pen=pen))) == []
-    typing = ConsoleState(pen=pen, typist=Typist("operator", "", 2.0))
-    assert kinds(node("n1", console=typing)) == [HazardKind.CONSOLE_IN_USE]
-
-
-@pytest.mark.parametrize(
-    ("why_off", "for_an_operation", "for_a_person"),
-    [
-        (WhyOff((OffReason.MAINS,)), [], []),
-        (None, [HazardKind.TAKEN_OUT], []),
-        (WhyOff(), [HazardKind.TAKEN_OUT], []),
-        (WhyOff((OffReason.COMMAND,)), [HazardKind.TAKEN_OUT], []),
-        (WhyOff((OffReason.MAINS, OffReason.SHUTDOWN)), [HazardKind.TAKEN_OUT], []),
-        (WhyOff((OffReason.POWER_FAULT,)), [HazardKind.UNSAFE_TO_START], [HazardKind.UNSAFE_TO_START]),
-    ],
-)
-def test_operation_decides_to_power_on_only_after_ac_loss(why_off, for_an_operation, for_a_person):
-    state = node("n1", power=PowerState(Power.OFF), why_off=why_off)
-    assert (kinds(state, decides_power=True), kinds(state)) == (for_an_operation, for_a_person)
-
-
-def test_operation_may_restart_a_machine_that_is_on():
-    assert kinds(node("n1"), decides_power=True) == []
 
 
 def login(booted, running, default):

@@ -149,6 +149,13 @@ def test_new_node_gets_its_address_and_its_unlocking_once_address_and_secrets_ar
     assert all(text in (old / "new" / NODE).read_text() for text in ("192.0.2.11/24", "../../unlock"))
 
 
+@pytest.mark.parametrize(("layout", "runs_sshd"), [("luks", True), ("single", False)])
+def test_only_an_encrypted_node_runs_sshd_in_its_initrd(old, rendering, layout, runs_sshd):
+    edit(old / "builtin.yaml", "disk_layout: luks", f"disk_layout: {layout}")
+    rendering(old / "builtin.yaml", old / "new")
+    assert ("../../unlock" in (old / "new" / NODE).read_text()) is runs_sshd
+
+
 def test_static_address_stays_where_the_state_of_serve_is_missing_and_goes_beside_a_router(old, rendering):
     inventory = old / "builtin.yaml"
     rendering(inventory, old / "new")

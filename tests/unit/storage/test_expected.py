@@ -1,11 +1,14 @@
 """Which storage a boot must bring up."""
 
+from dataclasses import replace
+
 import pytest
 
-from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
+from plasmatui.storage.expected import Holdings, expected_storage, kept_mounts, lost, units_of_optional_storage
 from plasmatui.storage.fstab import parse_fstab
 from plasmatui.storage.mount_origin import Boot, ByHand, Mount, is_mounted_by_hand, parse_crypttab
 from plasmatui.storage.presence import Presence
+from tests.support.tables import table
 
 CRYPTTAB = """# name device key options
 key UUID=1 /root/data.key nofail
@@ -71,6 +74,99 @@ def test_a_reboot_loses_only_what_the_boot_before_had_brought_up(options, by_han
     before = presence(fstab, "/data", by_hand=by_hand)
     expected = expected_storage(before, Holdings()).present_in(before)
     assert ("/data" in lost(expected, presence(fstab))) is is_lost
+
+
+def reading(fstab="", *mounted_paths, **fields):
+    return replace(presence(fstab, *mounted_paths), **fields)
+
+
+DATA = ("/data",)
+REQUIRED, OPTIONAL, DATASET = "/dev/sdb /data xfs defaults", "/dev/sdb /data xfs nofail", "tank/data /data zfs nofail"
+MD0, MD1 = {"md0": ("sda1", "sdb1")}, {"md1": ("sdc1", "sdd1")}
+RENUMBERED = {"md127": MD0["md0"]}
+TANK = frozenset({"tank"})
+NOTHING = Holdings()
+CAME_UP = Holdings(DATA, came_up=DATA)
+POOL = Holdings(pools=("tank",))
+EVERYTHING = Holdings(DATA, MD0, ("tank",), DATA)
+UNREADABLE = reading(mounted=None, arrays=None, pools=None)
+UNLOCKED = {"/data": ByHand(needs_person=True)}
+
+EXPECTATIONS = {
+    "required, and never mounted": (NOTHING, reading(REQUIRED), Holdings(DATA)),
+    "optional, and never mounted": (NOTHING, reading(OPTIONAL), NOTHING),
+    "optional, and mounted by the boot": (NOTHING, reading(OPTIONAL, "/data"), CAME_UP),
+    "came up once, and is missing": (CAME_UP, reading(OPTIONAL), CAME_UP),
+    "came up once, and was remounted by hand": (CAME_UP, presence(OPTIONAL, "/data", by_hand=DATA), CAME_UP),
+    "came up once, and now needs a passphrase": (
+        CAME_UP,
+        reading(OPTIONAL, "/data", mounted_by_hand=UNLOCKED),
+        NOTHING,
+    ),
+    "came up once, and was removed from fstab": (CAME_UP, reading(), NOTHING),
+    "array is missing": (Holdings(arrays=MD0), reading(), Holdings(arrays=MD0)),
+    "array was renumbered": (Holdings(arrays=MD0), reading(arrays=RENUMBERED), Holdings(arrays=RENUMBERED)),
+    "array of images": (NOTHING, reading(arrays={"md0": ("loop0", "nbd0")}), NOTHING),
+    "array whose members are unknown": (NOTHING, reading(arrays={"md0": ()}), Holdings(arrays={"md0": ()})),
+    "pool imported by the boot": (NOTHING, reading(pools=TANK, configured_pools=TANK), POOL),
+    "pool imported by hand": (NOTHING, reading(pools=TANK), NOTHING),
+    "pool is missing": (POOL, reading(configured_pools=TANK), POOL),
+    "pool of an expected dataset": (CAME_UP, reading(DATASET, arrays=MD0), EVERYTHING),
+    "pool of a dataset that never came up": (NOTHING, reading(DATASET), NOTHING),
+    "mounts are unreadable": (EVERYTHING, reading(DATASET, mounted=None), EVERYTHING),
+    "fstab is unreadable": (CAME_UP, replace(reading(), fstab=None), CAME_UP),
+    "everything is unreadable": (EVERYTHING, UNREADABLE, EVERYTHING),
+}
+
+
+@table(EXPECTATIONS)
+def test_expected_storage(earlier, now, expected):
+    assert expected_storage(now, earlier) == expected
+
+
+def test_mount_outside_of_fstab_is_expected_only_if_the_inventory_names_it():
+    assert expected_storage(reading("", "/data"), NOTHING) == NOTHING
+    assert expected_storage(reading("", "/data"), NOTHING, DATA) == CAME_UP
+
+
+COMPLETE = reading(DATASET, "/data", arrays=MD0, pools=TANK, configured_pools=TANK)
+LOSSES = {
+    "nothing": (EVERYTHING, COMPLETE, set()),
+    "a dataset": (EVERYTHING, replace(COMPLETE, mounted={}), {"/data"}),
+    "a pool, which explains its dataset": (EVERYTHING, reading(DATASET, configured_pools=TANK), {"md0", "tank"}),
+    "a pool that is no longer configured": (POOL, reading(), set()),
+    "one of two arrays": (Holdings(arrays=MD0 | MD1), reading(arrays=MD0), {"md1"}),
+    "unreadable is not lost": (EVERYTHING, UNREADABLE, set()),
+}
+
+
+@table(LOSSES)
+def test_lost_storage_is_named(expected, now, names):
+    found = lost(expected, now)
+    assert found.keys() == names
+    assert all(name in text for name, text in found.items())
+
+
+def test_only_storage_that_was_seen_counts_as_present():
+    assert EVERYTHING.present_in(COMPLETE) == Holdings(DATA, MD0, ("tank",))
+    assert EVERYTHING.present_in(reading()) == EVERYTHING.present_in(UNREADABLE) == NOTHING
+
+
+ON_SDB = {"/data": ("sdb",)}
+BY_HAND = {
+    "on a built-in disk": ({}, reading(mounted_by_hand={"/data": ByHand(built_in_disks=("sdb",))}), "sda sdb", ON_SDB),
+    "on a USB disk": ({}, presence("", by_hand=DATA), "sda sdb", {}),
+    "unmounted again": (ON_SDB, reading(), "sda sdb", {}),
+    "vanished with its disk": (ON_SDB, reading(), "sda", ON_SDB),
+    "still mounted, but its disk is gone": (ON_SDB, presence("", by_hand=DATA), "sda", ON_SDB),
+    "mounts are unreadable": (ON_SDB, UNREADABLE, "sda sdb", ON_SDB),
+    "disks are unreadable": (ON_SDB, reading(), "", ON_SDB),
+}
+
+
+@table(BY_HAND)
+def test_manual_mount_may_be_unmounted_but_must_not_vanish(earlier, now, disks, expected):
+    assert kept_mounts(now, earlier, disks.split()) == expected
 
 
 def test_a_reboot_does_not_lose_what_was_missing_before():

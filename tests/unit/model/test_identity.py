@@ -13,6 +13,7 @@ from plasmatui.model import identity
 from plasmatui.model.facts import Identity, NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.identity import Evidence, Rack, contradictions
 from plasmatui.model.node import Node
+from tests.support.tables import table
 
 A, B, C = (str(uuid.uuid5(uuid.NAMESPACE_DNS, name)) for name in "abc")
 MAC1, MAC2 = "52:54:00:00:00:01", "52:54:00:00:00:02"
@@ -22,7 +23,9 @@ def node(name, *, mac="", system=None, address="", **sources):
     """`sources`: a UUID, or the fields of a reading."""
     fields = {source: {"uuid": each} if isinstance(each, str) else each for source, each in sources.items()}
     facts = NodeFacts(tuple(Identity(source, 1.0, **each) for source, each in fields.items()), system)
-    return Evidence(Node(name, macs=(mac,) if mac else ()), facts, routes={"bmc": address or name, "ssh": name})
+    return Evidence(
+        Node(name, macs=(mac,) if mac else ()), facts, routes={"bmc": address or f"{name}-bmc", "ssh": name}
+    )
 
 
 def rack(*nodes):
@@ -32,8 +35,17 @@ def rack(*nodes):
     return made
 
 
+def about_first(*nodes, system=""):
+    """Evidence caches its marks, so each test gets its own copies."""
+    return contradictions(nodes[0].node.name, rack(*map(dataclasses.replace, nodes)), system)
+
+
 def kinds(*nodes, system=""):
-    return [each.kind for each in contradictions(nodes[0].node.name, rack(*nodes), system)]
+    return [each.kind for each in about_first(*nodes, system=system)]
+
+
+def ids(value, serial="", **more):
+    return {"uuid": value, "serial": serial, **more}
 
 
 def after(earlier, now):
@@ -70,6 +82,18 @@ CORRECT = {
         dataclasses.replace(node("n1", bmc=A), silent=True),
         dataclasses.replace(node("n2", ssh=B), alive="SSH answers"),
     ],
+    "a dead machine whose BMC is confirmed": [
+        dataclasses.replace(node("n1", bmc=A, ssh=A), silent=True),
+        dataclasses.replace(node("n2"), alive="SSH answers"),
+    ],
+    "a chassis serial, own UUID agrees": [node("n1", bmc=ids(A, "S1"), ssh=ids(A, "S2")), node("n2", ssh=ids(B, "S1"))],
+    "a chassis serial, other UUID agrees": [
+        node("n1", bmc=ids(A, "S1")),
+        node("n2", bmc=ids(B, "S2"), ssh=ids(B, "S1")),
+    ],
+    "default host name that a node also has": [node("n1", ssh={"hostname": "nixos"}), node("nixos")],
+    "installer named by a stale lease": [node("n1", installer={"hostname": "n2"}), node("n2")],
+    "own name in another domain": [node("n1.ams", ssh={"hostname": "n1.example.org"})],
     "corrected address": [after(node("n1", bmc=A, address="wrong"), node("n1", bmc=B))],
     "renamed to its node": [after(node("n1", ssh={"hostname": "old"}), node("n1", ssh={"hostname": "n1"}))],
 }
@@ -100,6 +124,16 @@ WRONG = {
         node("n2", ssh={"uuid": A, "model": "R650"}),
         node("n3", bmc=C, ssh={"uuid": C, "model": "R650"}),
     ],
+    "crossed by serial, UUID unknown": [node("n1", bmc=ids(A, "S1"), ssh=ids("", "S2")), node("n2", ssh=ids("", "S1"))],
+    "crossed by serial, UUID inconclusive": [
+        node("n1", bmc=ids(A, "S1"), ssh=ids("", "S2")),
+        node("n2", ssh=ids(A, "S1")),
+    ],
+    "host that is not shown to be a clone": [node("n1", ssh=ids(A, hostname="n2")), node("n2", ssh={"hostname": "n2"})],
+    "mac in the installer": [node("n1", mac=MAC1, installer={"macs": (MAC2,)}), node("n2", mac=MAC2)],
+    "differs in the installer": [node("n1", bmc=ids(A, "S1"), installer=ids(B, "S2"))],
+    "changed serial": [after(node("n1", ssh=ids("", "S1")), node("n1", ssh=ids("", "S2")))],
+    "changed since a record without a protocol": [after(node("n1", bmc=A), node("n1", bmc=ids(B, protocol="ipmi")))],
     "changed board": [after(node("n1", bmc=A), node("n1", bmc=B))],
     "changed name": [after(node("n1", ssh={"hostname": "web"}), node("n1", ssh={"hostname": "db"}))],
     "changed address, once confirmed": [after(node("n1", bmc=A, ssh=A), node("n1", bmc=B, address="new"))],
@@ -158,6 +192,7 @@ def test_system_of_another_host_is_a_contradiction_even_if_that_is_no_node():
     own = node("n1", ssh={"hostname": "web"}, system=running)
     assert kinds(own, system="/nix/store/b-nixos-system-web-26.05") == []
     assert kinds(own, system="/nix/store/b-nixos-system-n1-26.05") == ["name"]
+    assert "nixos-system-n1-26.05" in about_first(own, system="/nix/store/b-nixos-system-n1-26.05")[0].text
     accepted = dataclasses.replace(own, accepted=identity.Accepted(waived=identity.waivers("n1", rack(own))))
     assert kinds(accepted, system="/nix/store/b-nixos-system-n1-26.05") == []
 
@@ -215,10 +250,6 @@ def test_silent_node_is_judged_again_when_the_last_node_that_ran_without_power_s
     made.take_affected()
     made.put(node("n2", ssh=A))
     assert made.take_affected() == {"n1", "n2"}
-
-
-def ids(value, serial="", **more):
-    return {"uuid": value, "serial": serial, **more}
 
 
 @pytest.mark.parametrize(
@@ -294,3 +325,121 @@ def test_each_protocol_is_remembered_once_and_only_for_its_address():
 def test_uuid_that_two_bmcs_report_confirms_no_machine(hostname, proof):
     known = rack(node("n1", bmc=ids(A, "Unknown"), ssh=ids(A, hostname=hostname)), node("n2", bmc=A))
     assert identity.describe("n1", known).startswith(proof)
+
+
+# Keys are stored when a person accepts a contradiction, so they must not change.
+FACTS = {
+    "crossed": ("crossed:n2", True, ["n1-bmc", "n2", B]),
+    "host": ("host:n2", False, ["n2.example.org"]),
+    "mac": (f"mac:{MAC2}", False, ["n2", MAC1, MAC2]),
+    "boots": (f"boots:{MAC2}", False, ["n2", MAC2]),
+    "off": ("off:", False, ["n1-bmc"]),
+    "on": ("on:n2", False, ["n1-bmc", "n2"]),
+    "changed board": ("changed:bmc", True, [A, B]),
+    "changed serial": ("changed:ssh", False, ["S1", "S2"]),
+    "changed name": ("changed:name", False, ["web", "db"]),
+    "differs in both": ("differs:ssh", False, [A, B]),
+}
+
+
+@table({name: (WRONG[name], *row) for name, row in FACTS.items()})
+def test_contradiction_has_a_stable_key_and_names_both_sides(nodes, key, is_about_bmc, facts):
+    (found,) = about_first(*nodes)
+    assert (found.key, found.is_about_bmc) == (key, is_about_bmc)
+    assert [fact for fact in facts if fact not in found.text] == []
+    assert "None" not in found.text
+
+
+N2 = node("n2", mac=MAC2)
+SWAPS = {
+    "only the BMC is another's": (WRONG["crossed"], ["`bmc`"]),
+    "DHCP knows a machine only by its MAC": (WRONG["crossed by DHCP"], ["`bmc`", "`mac`"]),
+    "so does a console": (WRONG["boots"], ["`bmc`", "`mac`"]),
+    "its system has the other's name": ([node("n1", bmc=A, ssh={"hostname": "n2"}), node("n2", bmc=B, ssh=A)], []),
+    "the other's system has its name": ([node("n1", bmc=A), node("n2", bmc=B, ssh=ids(A, hostname="n1"))], []),
+    "another's NIC": (WRONG["mac"], []),
+    "another's NIC, but its own name": ([node("n1", mac=MAC1, ssh={"macs": (MAC2,), "hostname": "n1"}), N2], ["`mac`"]),
+    "another's NIC, but its own BMC": ([node("n1", mac=MAC1, bmc=A, ssh=ids(A, macs=(MAC2,))), N2], ["`mac`"]),
+}
+
+
+@table(SWAPS)
+def test_swap_blames_an_inventory_key_unless_the_addresses_are_wrong(nodes, keys):
+    text = about_first(*nodes)[-1].text
+    assert [key for key in ("`bmc`", "`mac`") if key in text] == keys
+
+
+FILLERS = {
+    "AMI's default": ("03000200-0400-0500-0006-000700080009", "Default string"),
+    "counting up": ("12345678-1234-5678-90ab-cddeefaabbcc", "0123456789"),
+    "one repeated digit": ("ffffffff-ffff-ffff-ffff-ffffffffffff", "0000000"),
+    "placeholder text": ("Not Settable", "System Serial Number"),
+}
+
+
+@table(FILLERS)
+def test_filler_values_identify_nothing(value, serial):
+    assert identity.marks_of(Identity("bmc", 1.0, value, serial)) == {}
+
+
+def test_plan_names_the_machine_and_what_confirms_it():
+    known = rack(node("n1", bmc=ids(A, "S1", model="R650"), installer=A))
+    assert all(fact in identity.describe("n1", known) for fact in ("R650", "S1", "installer"))
+
+
+SEEN_BY_BMC, SEEN_BY_SSH = Identity("bmc", 0.0, A, protocol="ipmi"), Identity("ssh", 0.0, A)
+ROUTES = {"bmc": "n1-bmc", "ssh": "n1"}
+CONFIRMED = identity.Accepted((SEEN_BY_BMC, SEEN_BY_SSH), ROUTES, confirmed=True, waived=("off:",))
+BOTH = {"bmc": ids(A, protocol="ipmi"), "ssh": ids(A, macs=(MAC1,))}
+RECORDS = {
+    "read again": (CONFIRMED, node("n1", **BOTH), CONFIRMED),
+    "not read since": (CONFIRMED, node("n1"), CONFIRMED),
+    "first reading": (identity.Accepted(waived=("off:",)), node("n1", **BOTH), CONFIRMED),
+    "new BMC address, not read yet": (CONFIRMED, node("n1", address="new"), CONFIRMED),
+    "new BMC address, which ends the waivers": (
+        CONFIRMED,
+        node("n1", address="new", **BOTH),
+        identity.Accepted(CONFIRMED.identities, ROUTES | {"bmc": "new"}, confirmed=True),
+    ),
+    "no address known": (
+        identity.Accepted((SEEN_BY_BMC,), confirmed=True),
+        dataclasses.replace(node("n1", ssh=A), routes={"bmc": "new"}),
+        identity.Accepted(CONFIRMED.identities, {"bmc": "", "ssh": ""}, confirmed=True),
+    ),
+}
+
+
+@table(RECORDS)
+def test_what_is_remembered_of_a_node(accepted, now, expected):
+    own = dataclasses.replace(now, accepted=accepted)
+    assert identity.learned(own, rack(own)) == expected
+
+
+CHAIN = [node("n2", ssh=A, bmc=B), node("n3", ssh=B, bmc=C), node("n4", ssh=C)]
+AFFECTED = {
+    "unrelated value": ([node("n2", bmc=B)], [node("n1", ssh=A)], "n1"),
+    "value of two BMCs": ([node("n2", bmc=A), node("n3", bmc=A)], [node("n1", ssh=A)], "n1 n2 n3"),
+    "value of many BMCs": ([node(name, bmc=A) for name in ("n2", "n3", "n4")], [node("n1", ssh=A)], "n1"),
+    "value that is gone": ([node("n1", ssh=A), node("n2", bmc=A)], [node("n1"), node("n3")], "n1 n2 n3"),
+    "name that another system uses": ([node("n2", ssh=ids(B, hostname="n1"))], [node("n1")], "n1 n2"),
+    "neighbours' neighbours": (CHAIN, [node("n1", bmc=A)], "n1 n2 n3"),
+}
+
+
+@table(AFFECTED)
+def test_new_evidence_affects_the_nodes_that_share_a_rare_value(before, readings, expected):
+    known = rack(*before)
+    known.take_affected()
+    for each in readings:
+        known.put(each)
+    assert known.take_affected() == set(expected.split())
+
+
+def test_removing_a_node_affects_the_one_that_shared_its_uuid():
+    known = rack(node("n1", bmc=A, ssh=ids(A, model="R650")), node("n2", bmc=A))
+    known.take_affected()
+    assert identity.agreeing(known.nodes["n1"], known) == ""
+    known.remove("n2")
+    known.remove("never added")
+    assert known.take_affected() == {"n1"}
+    assert identity.agreeing(known.nodes["n1"], known) == "ssh"
