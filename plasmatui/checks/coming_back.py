@@ -32,7 +32,7 @@ class Answer(StrEnum):
     """The worst comes first."""
 
     NO = "no"
-    NOT_KNOWN = "not known"
+    NOT_KNOWN = "unknown"
     YES = "yes"
 
 

@@ -43,7 +43,7 @@ class Overdue(msgspec.Struct, frozen=True):
 
     def __str__(self) -> str:
         usual = f"usually {units.duration(self.usual)}" if self.usual else "longer than expected"
-        return f"{self.phase}, {units.duration(self.seconds)} ({usual})"
+        return f"{self.phase.label}, {units.duration(self.seconds)} ({usual})"
 
 
 class Estimate(msgspec.Struct, frozen=True):

@@ -57,7 +57,7 @@ _DISTURBING = frozenset(
 
 
 class Phase(StrEnum):
-    """A part of an operation as people name it. The value is the word that is shown."""
+    """A part of an operation as people name it. The value is stored, and the label is shown."""
 
     PREPARE = "prepare"
     BUILD = "build"
@@ -79,6 +79,10 @@ class Phase(StrEnum):
     CHECK = "check"
     UNDRAIN = "undrain"
     GO_BACK = "go back"
+
+    @property
+    def label(self) -> str:
+        return "rollback" if self is Phase.GO_BACK else self.value
 
 
 class Case(StrEnum):

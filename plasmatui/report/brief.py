@@ -11,6 +11,7 @@ from plasmatui.model.operation import (
     NodePlan,
     Order,
     Plan,
+    PowerOrder,
     RebootOrder,
     RecoverOrder,
     RollbackOrder,
@@ -20,13 +21,20 @@ from plasmatui.model.orders import ORDERS
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.progress import estimate_of_plan
 from plasmatui.model.system import flake_of
-from plasmatui.model.words import without_node
+from plasmatui.model.words import PowerAction, without_node
 from plasmatui.report import decision
 from plasmatui.report.decision import Row
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.operation import order_words
 
+_POWER_VERBS = {
+    PowerAction.ON: "Power on",
+    PowerAction.OFF: "Power off",
+    PowerAction.SOFT: "Shut down",
+    PowerAction.CYCLE: "Power-cycle",
+    PowerAction.RESET: "Reset",
+}
 _NAMES = 60
 """Characters of a node set from which on the sentence only counts its nodes."""
 
@@ -60,7 +68,7 @@ def brief_lines(
         *(warning_rows(plan, whole=whole) if node_notes else _plan_notes(plan)),
     ]
     unusual = {
-        "This edits the inventory file.": any(node.diff for node in taking),
+        "This will edit the inventory file.": any(node.diff for node in taking),
         f"You have locked it yourself: {plan.own_locks}": plan.own_locks,
         f"The flake has uncommitted changes: {flake}": flake is not None and flake.dirty,
     }
@@ -94,6 +102,8 @@ def _sentence(plan: Plan, taking: list[NodePlan]) -> Row:
 
 def _what(plan: Plan, taking: list[NodePlan], names: str) -> str:
     order = plan.order
+    if isinstance(order, PowerOrder):
+        return f"{_POWER_VERBS[order.action]} {names}"
     if isinstance(order, BootOrder):
         return f"Boot {names} {'from the disk' if order.disk else 'into the installer'}"
     if isinstance(order, RollbackOrder):
@@ -103,7 +113,7 @@ def _what(plan: Plan, taking: list[NodePlan], names: str) -> str:
     if _is_only_if_needed(order):
         return f"Reboot {names} if needed"
     if isinstance(order, RecoverOrder) and not order.reboots:
-        return f"Start the units that do not run on {names}"
+        return f"Start the units that are not running on {names}"
     if isinstance(order, OwnOrder):
         return f"Run {order.name} on {names}"
     if sentence := ORDERS[type(order)].sentence:

@@ -227,14 +227,14 @@ def _reboots(glyph: Glyphs, known: Consequences) -> str:
         return "has nothing to change."
     parts = ", ".join(change_words(glyph, change) for change in known.boot_changes)
     if known.reboots is Reboot.YES:
-        return f"reboots ({parts})." if parts else "reboots."
+        return f"will reboot ({parts})." if parts else "will reboot."
     if known.reboots is Reboot.UNKNOWN:
-        return "reboots only if it has to."
+        return "will reboot only if needed."
     if parts:
-        return f"does not reboot, so these changes take effect only at its next boot: {parts}."
+        return f"will not reboot, so these changes take effect only at its next boot: {parts}."
     if known.restarts:
         restarts = _listed(known.restarts) if len(known.restarts) <= FEW else _count(len(known.restarts), "unit")
-        return f"needs no reboot, and restarts {restarts}."
+        return f"needs no reboot, and will restart {restarts}."
     return "" if known.way_back is WayBack.NOT_NEEDED else "needs no reboot."
 
 
@@ -263,14 +263,14 @@ def way_back_rows(taking: list[NodePlan], *, whole: bool) -> list[Row]:
 
     def words(known: Consequences) -> str:
         named = known.generation and (whole or not taking[1:])
-        back = f"returns to generation {known.generation}" if named else "rolls back"
-        back += " if it is unhealthy" + (", and the rest stop." if rolling else " afterwards.")
+        back = f"will roll back to generation {known.generation}" if named else "will roll back"
+        back += " if it is unhealthy" + (", and the rollout will stop." if rolling else " afterwards.")
         return {
             WayBack.NOT_NEEDED: "",
             WayBack.TIMER: back + " A timer on the node does that." * whole,
             WayBack.ONE_TIME_BOOT: back + " The new system becomes the default only when it is healthy." * whole,
             WayBack.NONE: f"has NO ROLLBACK{': ' * bool(known.no_way_back)}{known.no_way_back}.",
-            WayBack.UNKNOWN: "may be unable to roll back to its present system. That is checked on the node.",
+            WayBack.UNKNOWN: "may be unable to roll back to its current system. That will be checked on the node.",
         }[known.way_back]
 
     style = "bold role-error" if any(node.consequences.way_back is WayBack.NONE for node in taking) else ""
@@ -292,8 +292,7 @@ def moves(taking: list[NodePlan], *, whole: bool) -> str:
     if not moved:
         return ""
     targets = {name for work in moved for name in work.to} if whole else set()
-    verb = "moves" if len(moved) == moved[0].count == 1 else "move"
-    return f"{_listed([str(work) for work in moved])} {verb}{f' to {_briefly(targets)}' if targets else ''}."
+    return f"{_listed([str(work) for work in moved])} will move{f' to {_briefly(targets)}' if targets else ''}."
 
 
 def loss_rows(taking: list[NodePlan], *, without: LossKind) -> list[Row]:
@@ -374,7 +373,7 @@ def _layout(known: Consequences) -> str:
         return ""
     name = f"the disk layout {known.layout.name}" if known.layout.name else "the flake's own disk layout"
     encryption = {True: ", with encryption", False: ", without encryption", None: ""}[known.layout.encrypted]
-    return f"gets {name}{encryption}."
+    return f"will get {name}{encryption}."
 
 
 def _disk(node: str, disk: Disk, *, alone: bool, whole: bool) -> Row:
@@ -484,6 +483,6 @@ def turns(plan: Plan, taking: list[NodePlan]) -> str:
     text = "all at once" if unlimited and not plan.order.turns(pace.parallel) else pace_text(pace, plan.order)
     text = text[0].lower() + text[1:]
     if isinstance(plan.order, RecoverOrder) and sum(node.consequences.reboots is not Reboot.NO for node in taking) > 1:
-        text += "; those that run are rebooted one at a time"
+        text += "; running nodes will be rebooted one at a time"
     own_turns = plan.order.turns(pace.parallel)  # these already say how the voters go
     return f"voters one at a time, others {text}" if plan.verdict.voters_take_turns and not own_turns else text

@@ -136,7 +136,9 @@ def pipeline_lines(
     name_width, wave_width = min(_NAME, max(map(len, names), default=0)), max([len("wave") * several, *map(len, waves)])
     lead = indent + 2 + name_width + 2 + (wave_width and wave_width + 2)
     widths = _widths(phases, width - lead)
-    titles = [(f"{phase[: cells - 1]:<{cells}}", "role-muted") for phase, cells in zip(phases, widths, strict=True)]
+    titles = [
+        (f"{phase.label[: cells - 1]:<{cells}}", "role-muted") for phase, cells in zip(phases, widths, strict=True)
+    ]
     lines = (
         [text_line((f"{'wave' * several:<{wave_width + 2}}".rjust(lead), "role-muted"), *titles, cut=True)]
         if phases
@@ -171,7 +173,7 @@ def _widths(phases: Sequence[Phase], room: int) -> list[int]:
         (_TIME - 1, 1, 0),
         (_TIME - 3, 1, 0),
     ):
-        widths = [max(len(phase), time) + gap for phase in phases]
+        widths = [max(len(phase.label), time) + gap for phase in phases]
         if sum(widths) + note <= room:
             return widths
     return [max(2, room // len(phases))] * len(phases) if phases else []
@@ -243,7 +245,7 @@ def strip(glyph: Glyphs, node: NodeRecord, now: float) -> list[Part]:
         seconds = spent(phase, now)
         sign, style = _phase_sign(node, phase, seconds)
         if phase.state is not PhaseState.SKIPPED:
-            parts.append((f"{glyph[sign]} {phase.phase}{f' {_time(seconds)}' if seconds >= 1 else ''}  ", style))
+            parts.append((f"{glyph[sign]} {phase.phase.label}{f' {_time(seconds)}' if seconds >= 1 else ''}  ", style))
     return parts
 
 
@@ -282,7 +284,7 @@ def time_chart(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[T
         apart = slowest.seconds >= max(seconds + _NOTICED, SLOW * seconds)
         lines.append(
             text_line(
-                (f"   {phase:<8}", ""),
+                (f"   {phase.label:<8}", ""),
                 (f"{units.duration(seconds):>7}  {' ' * offset}", ""),
                 (f"{glyph['bar'] * length:<{cells - offset}}", "role-warning" if late else "role-busy"),
                 (f"  {late}", "role-warning") if late else (f"  usual {_time(usual)}" * (usual >= 1), "role-muted"),

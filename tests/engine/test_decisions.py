@@ -21,7 +21,7 @@ RUNNING = NodeState("n1", PowerState(Power.ON), bmc=BmcState(BmcStatus.UP))
 
 def test_contradiction_that_a_client_is_given_becomes_a_finding_at_once():
     known = Mock(_reported=set(), _store=SimpleNamespace(nodes={"n1"}))
-    known.contradictions.return_value = ("its BMC reports another machine",)
+    known.contradictions.return_value = ("its BMC reports a different machine",)
     KnownMachines.verdict(known, "n1")
     known._settle.assert_called_once_with("n1")
 

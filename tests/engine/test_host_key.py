@@ -86,7 +86,7 @@ async def test_a_person_believes_it() -> None:
     task = await begun(work)
     assert work.answer(TRUST)
     await asyncio.wait_for(task, 30)
-    assert work.boots.vouched == [f"{KEY}, trusted by a person in operation 7"]
+    assert work.boots.vouched == [f"{KEY}, trusted by the operator in operation 7"]
 
 
 async def test_a_person_does_not_believe_it() -> None:

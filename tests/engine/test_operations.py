@@ -257,7 +257,7 @@ async def test_what_is_on_already_is_not_ordered(rig: Rig) -> None:
     rig.machine().power_is = Power.ON
     record = await rig.run(power(PowerAction.ON), "n1")
     assert rig.machine().calls == ["power"]
-    assert (record.state, node(record).message) == (DONE, "was on already")
+    assert (record.state, node(record).message) == (DONE, "was already on")
     assert results(node(record))["power-on"] is StepResult.SKIPPED
 
 
@@ -409,7 +409,7 @@ async def test_cancel_leaves_waits_and_begins_nothing(rig: Rig) -> None:
     record = rig.ledger.records[7]
     assert [each.state for each in record.nodes] == [CANCELLED] * 3
     assert record.state is CANCELLED
-    assert node(record, "n1").message == 'cancelled by ben after "Switch the power on", without waiting for its effect'
+    assert node(record, "n1").message == 'cancelled by ben after "Power on the machine", without waiting for its effect'
     assert results(node(record, "n1"))["wait-on"] is StepResult.SKIPPED
     assert results(node(record, "n2"))["power-on"] is StepResult.DONE
     assert node(record, "n3").steps == ()
@@ -555,7 +555,7 @@ async def test_identify_goes_out_by_itself(rig: Rig, monkeypatch: pytest.MonkeyP
 
 
 def test_what_a_dead_engine_left_is_uncertain() -> None:
-    begun = StepRecord("power-on", "Switch the power on", "fake on to n1", 5.0)
+    begun = StepRecord("power-on", "Power on the machine", "fake on to n1", 5.0)
     done = msgspec.structs.replace(begun, end=6.0, result=StepResult.DONE)
     record = OperationRecord(
         3,
@@ -576,6 +576,6 @@ def test_what_a_dead_engine_left_is_uncertain() -> None:
     assert (marked.state, marked.end) == (FAILED, 100.0)
     assert [each.state for each in marked.nodes] == [FAILED, CANCELLED, DONE, FAILED]
     assert marked.nodes[0].steps[0].result is StepResult.UNCERTAIN
-    assert 'the engine ended during "Switch the power on"' in marked.nodes[0].message
+    assert 'the engine ended during "Power on the machine"' in marked.nodes[0].message
     assert marked.nodes[2] == record.nodes[2]
     assert marked.nodes[3].steps == (done,)

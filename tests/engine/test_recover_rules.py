@@ -113,15 +113,15 @@ async def test_smallest_repairs_come_first_and_end_when_the_node_serves(work, co
 @pytest.mark.parametrize(
     ("conditions", "unplanned", "repairs", "reason"),
     [
-        ([FAILED_UNIT], "", "units", "Units that do not run: backup"),
+        ([FAILED_UNIT], "", "units", "Units that are not running: backup"),
         ([up("iam", has_lost_storage=True)], "see-last-good", "", "has lost a file system"),
         ([SILENT], "", "reset", "is not responding"),
-        ([OFF, STOPPED_SERVICE], "", "on", "is not restarted further"),
-        ([STOPPED_BOOT, UNHEALTHY], "", "reset", "is not restarted further"),
+        ([OFF, STOPPED_SERVICE], "", "on", "will not be restarted again"),
+        ([STOPPED_BOOT, UNHEALTHY], "", "reset", "will not be restarted again"),
         ([replace(UNHEALTHY, has_worked=True)], "", "reboot", "an older one was not activated"),
         ([OFF, BROKEN_DEFAULT], "", "on keep", "default generation"),
         ([down(waits_for_passphrase=True)], "unlock", "", "Enter it on its console"),
-        ([OFF], "see-power-on", "", "has not tried switching it on"),
+        ([OFF], "see-power-on", "", "has not tried powering it on"),
         ([STOPPED_BOOT], "see-last-good unlock", "reset", "no other generation can be tried"),
     ],
 )
@@ -255,9 +255,9 @@ async def test_healthy_node_and_blank_machine_that_is_off_are_skipped(work):
 @pytest.mark.parametrize(
     ("condition", "suggested", "names_generation", "names_card"),
     [
-        (OFF, "switching it on", True, True),
+        (OFF, "powering it on", True, True),
         (STOPPED_BOOT, "a boot", True, False),
-        (UNHEALTHY, "if nothing less helps: a rollback", False, False),
+        (UNHEALTHY, "as a last resort: a rollback", False, False),
         (BROKEN_DEFAULT, "its default", False, False),
         (IN_HOSTERS_RESCUE, "confirmed the host key", False, False),
         (down(is_vouched_for=True), "nothing can be done", False, True),
@@ -275,4 +275,4 @@ async def test_plan_names_only_what_may_follow(work, condition, suggested, names
 
 async def test_plan_for_a_rented_server_needs_neither_console_nor_network_boot(work, monkeypatch):
     answer(monkeypatch, hosters_rescue, applies_to=True)
-    assert "hoster's rescue system" in (await work.plan(SILENT)).notes[-1]
+    assert "provider's rescue system" in (await work.plan(SILENT)).notes[-1]

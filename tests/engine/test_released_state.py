@@ -107,7 +107,7 @@ async def test_the_unfinished_operation_is_held_with_all_that_was_done(start: St
         assert isinstance(reply, wire.Operations)
         (record,) = reply.operations
         assert (record.state, record.unknown, record.cli) == (OperationState.HELD, "", "plasmatui provision node05")
-        assert "no engine ran for" in record.held
+        assert "no engine was running for" in record.held
         results = {step.id: step.result for step in record.nodes[0].steps}
         assert (results["disko"], results["install"], len(results)) == (StepResult.DONE, None, 16)
 

@@ -118,7 +118,7 @@ async def test_after_a_long_standstill_a_person_releases_operations(monkeypatch:
     rig.runner.stood_still(8 * 3600.0)
     assert (
         rig.record().held
-        == "this host was suspended or paused for 480 min. To let it go on, run `plasmatui ops release 1`"
+        == "this host was suspended or paused for 480 min. To resume it, run `plasmatui ops release 1`"
     )
     rig.runner.release(1, "ada")
     assert (await rig.ended()).state is OperationState.DONE

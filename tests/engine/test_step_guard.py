@@ -47,7 +47,7 @@ class Guard:
         (Ends.RECOVERY, False, 0, 0, "No.", ""),
         (Ends.RECOVERY, False, 9, 10, "No. The step waited 10 s for this to change.", "waiting: risk"),
         (Ends.RECOVERY, False, 100, 20, "", "waiting: risk"),
-        (Ends.TURN, False, 0, 19, "", "waits its turn: No."),
+        (Ends.TURN, False, 0, 19, "", "waiting its turn: No."),
         (Ends.TURN, True, 8.5, 9, "No. The step waited 9 s for this to change.", "waiting: risk"),
     ],
 )

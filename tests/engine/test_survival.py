@@ -249,7 +249,7 @@ async def test_a_wipe_is_done_again_only_by_a_person(world: World) -> None:
     second.runner.release(1, "ben", "n1", "again")
     assert (await second.ended()).state is DONE
     assert world.done["n1"] == ["wipe", "wipe", "copy", "reboot"]
-    assert ("anna", "n1", "wipe n1", "a person answered: again") in second.ledger.audited
+    assert ("anna", "n1", "wipe n1", "the operator answered: again") in second.ledger.audited
 
 
 async def test_a_wipe_whose_record_is_missing_is_not_done_without_a_person(world: World) -> None:
@@ -278,7 +278,7 @@ async def test_a_person_may_leave_it(world: World) -> None:
     rig.runner.release(1, "ben", "n1", "stop")
     record = await rig.ended()
     assert record.state is OperationState.CANCELLED
-    assert "since the answer was stop" in rig.node().message
+    assert "because the answer was stop" in rig.node().message
     assert world.done == {}
 
 
@@ -325,7 +325,7 @@ async def test_after_a_long_time_a_person_releases_it(world: World, away: float,
     rig = Rig(world)
     rig.runner.resume(kept, away)
     await until(lambda: rig.record().state is HELD)
-    assert f"no engine ran for {told}" in rig.record().held
+    assert f"no engine was running for {told}" in rig.record().held
     assert world.done == {}
     rig.runner.release(1, "ben")
     assert (await rig.ended()).state is DONE
@@ -559,7 +559,7 @@ async def test_a_group_that_is_not_well_when_the_order_is_given_is_refused_at_on
 
 def waiting(rig: Rig) -> list[str]:
     """The nodes that wait for their turn; which one came first is chance."""
-    return [node.node for node in rig.record().nodes if "waits its turn" in node.message]
+    return [node.node for node in rig.record().nodes if "waiting its turn" in node.message]
 
 
 async def test_voters_take_turns(rig: Rig) -> None:

@@ -63,7 +63,7 @@ def test_a_partition_is_seen_before_the_autopilot_sees_it(consul, plasmatui):
 
 
 def test_a_lost_cluster_is_recovered_from_its_own_snapshot(consul, plasmatui):
-    assert "token is no management token" in plasmatui.ok("backup n1 --plan")
+    assert "token is not a management token" in plasmatui.ok("backup n1 --plan")
     plasmatui.change(services={"kv": consul.service | {"token": {"env": "ROOT_TOKEN"}}})
     assert consul("kv/kept", "yes") == "true"
     events = len(consul.rack.events())

@@ -143,7 +143,7 @@ def test_a_leader_hands_over_before_its_reboot(etcd):
         number = plasmatui.begin(f"reboot {leader.name} --soak 1")
         plasmatui.ok(f"ops follow {number}")
 
-        assert "leads now" in plasmatui.ok(f"ops log {number} {leader.name}")
+        assert "is now the leader" in plasmatui.ok(f"ops log {number} {leader.name}")
 
 
 def test_a_learner_needs_no_login_of_its_own(etcd):

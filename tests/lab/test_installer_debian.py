@@ -117,4 +117,4 @@ def test_a_wrong_mirror_holds_the_node_with_the_title_of_the_dialog(vm: Node) ->
     set_up(vm, "/assets/nothing")
     assert vm.plasmatui("provision", "node01", "--confirm", "node01", "--detach") == 0
     assert wait_while_running(vm) == "held"
-    assert 'waits for input at "[!!] Choose a mirror of the Debian archive"' in " ".join(vm.output.split())
+    assert 'is waiting for input at "[!!] Choose a mirror of the Debian archive"' in " ".join(vm.output.split())

@@ -82,7 +82,7 @@ def test_copied_system_survives_garbage_collection_before_the_window(container: 
 
     def waits() -> object:
         container.plasmatui("ops", "show", operation)
-        return re.search("waits for a maintenance window", container.output)
+        return re.search("waiting for a maintenance window", container.output)
 
     container.lab.wait_for(waits, "the update's wait for its window")
     container.ssh(f"nix-collect-garbage; ls -d /nix/store/*-{new}")

@@ -66,11 +66,14 @@ def test_import_then_update_through_a_jump_host_as_deploy_user(container: Node, 
     assert "node01: {disks: [/dev/disk/by-id/virtio-LAB1]}" in (lab.directory / "fleet.yaml").read_text()
     lab.next_system(initrdTag="1")
     assert container.plasmatui("-i", "fleet.yaml", "update", "@all", "--plan", "--steps") == 0
-    assert "reboots (initrd)" in container.output
+    assert "will reboot (initrd)" in container.output
     assert not re.findall(r"FiberLB|/admin/|(?<!\S)(?:BMC|VM)s?\b", container.output), "it has none of them"
     new = lab.next_system()
     assert container.plasmatui("-i", "fleet.yaml", "update", "@all", "--plan", "--steps") == 0
-    assert "returns to generation 1 if it is unhealthy afterwards. A timer on the node does that" in container.output
+    assert (
+        "will roll back to generation 1 if it is unhealthy afterwards. A timer on the node does that"
+        in container.output
+    )
     assert "Only if it needs a reboot:" in container.output
     assert container.plasmatui("-i", "fleet.yaml", "update", "@all", "--yes", "--settle", str(SETTLE)) == 0
     container.assert_runs(new)

@@ -89,5 +89,5 @@ def test_unit_that_runs_between_its_crashes_is_undone(shared_container: Node) ->
     """It is down for 100 ms at a time, so mostly only the journal shows that its runs end badly. One reading in thirty
     falls into that gap, and then the result names the crash that it has seen."""
     broken = shared_container.lab.next_system(extraService='Restart=always\nExecStart=/bin/sh -c "sleep 3; exit 1"')
-    cause = "extra.service (restarts in a loop|crashed, and systemd restarts it).*healthy again"
+    cause = "extra.service (restarts in a loop|crashed, and systemd is restarting it).*healthy again"
     assert_undone(shared_container, broken, cause, "--soak", "8", settle=8)

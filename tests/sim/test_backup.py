@@ -322,7 +322,7 @@ def test_a_cancelled_backup_starts_the_service_and_is_partial(rack: Site, operat
     operator.ask(wire.CancelOperation(number))
     part = node_of(operator.ended(number), "node03")
     assert part.state is OperationState.CANCELLED
-    assert "chainfire runs again" in part.message
+    assert "chainfire is running again" in part.message
     assert active(rack, "node03", "chainfire")
     assert rack.cli("backup", "verify", str(tmp_path)).code == 1
     assert not list(tmp_path.rglob("*.part"))

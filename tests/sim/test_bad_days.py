@@ -139,7 +139,7 @@ def test_killed_engine(held: Site) -> None:
     assert broken == ["node03"], "the node that was under way, and no other"
     assert "is on or off" in nodes[broken[0]]["error"]["message"]
     assert nodes["node08"]["state"] == "cancelled"
-    assert nodes["node08"]["error"]["message"] == "the engine ended before work on node08 had begun"
+    assert nodes["node08"]["error"]["message"] == "the engine ended before work on node08 had started"
     assert "failed" in held.cli("ops", "list").out
     done_nodes = [name for name, node in nodes.items() if node["ok"]]
     assert set(held.rack.powered()) <= {*done_nodes, *broken}, "a dead engine's order was repeated"

@@ -154,7 +154,7 @@ def test_a_failure_stops_the_rest_and_the_next_order_finds_the_password(rack):
     failed, *rest = rack.change(*NODES).nodes
 
     assert [node for node, account in rack.accounts.items() if account.sent] == ["node01"]
-    assert {node.message for node in rest} == {"not begun, since node01 failed; nothing was changed on it"}
+    assert {node.message for node in rest} == {"not started, because node01 failed; nothing was changed on it"}
     assert Path(re.search(r"is in (\S+)\. Keep", failed.message)[1]).read_text().strip() == rack.first.password
 
     rack.site.stop_engine()

@@ -159,7 +159,7 @@ def test_a_certificate_that_a_service_does_not_take_is_put_back(rack: Site, oper
     rack.rack.clear("node02")
     part = node_of(record, "node02")
     assert (part.state, part.error) == (FAILED, "service-unhealthy"), told(record)
-    assert "chainfire does not start" in part.message
+    assert "chainfire failed to start" in part.message
     assert "the old certificate was put back" in part.message
     assert any("KEY_VALUES_MISMATCH" in line for line in part.evidence)
     assert step_of(part, "put-back").result is StepResult.DONE

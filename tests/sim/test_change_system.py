@@ -153,7 +153,7 @@ def test_unhealthy_node_is_rolled_back_at_once_without_a_drain(rack, operator, n
     assert update(rack, node).state is DONE
     sick = system.profile
     in_rack(rack, lambda: system.units.fail("plasmavmc"))
-    assert "goes first and at once" in " ".join(operator.plan(RollbackOrder(), node).nodes[0].notes)
+    assert "will go first, without waiting" in " ".join(operator.plan(RollbackOrder(), node).nodes[0].notes)
     record = operator.run(RollbackOrder(confirm=600), node)
     assert record.state is DONE, told(record)
     assert step_of(record.nodes[0], "move-vms") is None
@@ -249,7 +249,7 @@ def test_node_that_refuses_the_login_keeps_its_power(rack, operator, node, monke
     operator.wait(number, "the trial", partial(has_begun, "test"))
     rack.rack.fault(node, "ssh-denied")
     record = operator.ended(number, LONG)
-    assert "its power is left alone" in record.nodes[0].message
+    assert "its power was not cut" in record.nodes[0].message
     assert counters(rack, node).orders == orders
     rack.rack.clear(node)
     assert "left it out of service" in operator.plan(RecoverOrder(), node).nodes[0].skipped

@@ -73,7 +73,7 @@ def test_the_plan_names_the_version_and_refuses_what_cannot_be_booted(lab):
     plan = lab.operator.plan(BootOrder(netboot="rescue"), NODE)
     assert (plan.order.netboot, plan.nodes[0].notes) == (
         lab.rescue,
-        (f"it boots the image {lab.rescue} for this boot only",),
+        (f"it will boot the image {lab.rescue} for this boot only",),
     )
     for name in ("resque", "../nixos/rescue", "."):
         assert "(profiles with one: control-plane, rescue)" in refusal(name)

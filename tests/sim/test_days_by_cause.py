@@ -130,7 +130,7 @@ def test_recover_has_the_time_to_find_that_a_rented_server_is_silent():
     [
         (RENTED, [lambda day: start_rescue(day.site.quick, NODE)], "the host key of the rescue system"),
         (PLAIN, [asks_for_passphrase, "resets", 90], "enter it on its console"),
-        (PLAIN, ["no_longer_boots", 150, recover_is_cancelled_before_its_end], "that it runs its default"),
+        (PLAIN, ["no_longer_boots", 150, recover_is_cancelled_before_its_end], "running generation its default"),
         (VOTERS, [leaves_its_group, 30], "was removed from its raft group"),
         (VOTERS, [others_lose_power, 30], "Bring the other voters back"),
         (PLAIN, ["unit-failed"], "starting its units"),
@@ -171,7 +171,7 @@ def test_recipe_starts_a_service_that_was_stopped():
         happen(day, ["has_a_service_stopped"])
         service = day.judge.data.stopped[NODE]
         plan, _ssh, start, check = recipe_of_step(day, "Start a service that was stopped")
-        assert f"units that do not run: {service}" in day.site.type(plan).out
+        assert f"units that are not running: {service}" in day.site.type(plan).out
         assert day.site.type(f"{start} -y").code == 0
         assert day.site.type(check).code == 0
 

@@ -142,7 +142,7 @@ def test_an_erase_that_lost_its_power_is_not_repeated_and_does_not_count_as_done
 
     rack.site.rack.run(cut())
     rack.site.engine()
-    assert "it is not known whether its disks are erased" in rack.ended(number, OperationState.FAILED).message
+    assert "it is unknown whether its disks are erased" in rack.ended(number, OperationState.FAILED).message
     assert (rack.wipes(), rack.is_listed(), rack.machine.powered) == ((1, 0), True, False)
 
 
@@ -188,7 +188,7 @@ def test_a_new_order_finishes_an_erase_that_was_cancelled(rack):
     number = rack.erasing()
     rack.operator.ask(wire.CancelOperation(number))
     cancelled = rack.ended(number, OperationState.CANCELLED)
-    assert ("erased only in part" in cancelled.message, rack.is_listed()) == (True, True)
+    assert ("only partly erased" in cancelled.message, rack.is_listed()) == (True, True)
     number = rack.operator.start(ERASE, NODE)
     rack.answer(number, "keep")
     assert step_of(rack.ended(number, OperationState.DONE), "erase") is not None

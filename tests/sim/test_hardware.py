@@ -29,7 +29,7 @@ def test_the_installer_s_hardware_is_built_in_and_what_cannot_boot_is_asked_abou
         operator = Operator(rack)
         plan = operator.plan(ProvisionOrder(), "node01", "node02")
         assert data.by_id not in [disk.name for disk in plan.nodes[0].disks]
-        assert any(f"these disks are kept: {data.by_id} (data)" in note for note in plan.nodes[0].notes)
+        assert any(f"these disks will be kept: {data.by_id} (data)" in note for note in plan.nodes[0].notes)
         number = operator.begin(plan)
         record = operator.wait(number, "a question", lambda record: bool(node_of(record, "node02").question))
         assert node_of(record, "node02").destroying == ("install",)

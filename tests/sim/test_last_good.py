@@ -143,7 +143,7 @@ def test_booted_generation_is_added_again_after_garbage_collection(site, uefi):
     assert set(node.system.generations) == {5}
     release(site, 9)
     plan = site.cli("update", node.name, "--reboot", "never", "--plan")
-    assert "drops out of its boot menu" in " ".join((plan.out + plan.err).split())
+    assert "will drop out of its boot menu" in " ".join((plan.out + plan.err).split())
     node.spoil(5)
     node.reset()
     record = node.recover()
@@ -343,7 +343,7 @@ def test_cancel_says_that_the_default_is_still_broken_and_blames_no_generation(s
     number = node.operator.start(RecoverOrder(), node.name)
     node.operator.wait(number, "the gate", lambda record: has_begun("judge-good", record), LONG)
     node.operator.ask(wire.CancelOperation(number))
-    assert "generation 2 for this once" in node.operator.ended(number).nodes[0].message
+    assert "generation 2 just this once" in node.operator.ended(number).nodes[0].message
     node.reset()
     assert node.recover().state is DONE
     node.assert_keeps(2)
@@ -356,7 +356,9 @@ def test_script_never_boots_a_node_from_a_boot_server_that_may_wipe_it(site, mon
     monkeypatch.setattr(boot_files, "whole_script", lambda _: KICKSTART)
     node = Node(site)
     node.stop_booting()
-    assert any("you are asked before" in note for note in node.operator.plan(RecoverOrder(), node.name).nodes[0].notes)
+    assert any(
+        "you will be asked before" in note for note in node.operator.plan(RecoverOrder(), node.name).nodes[0].notes
+    )
     started = node.operator.ask(wire.StartOrder(RecoverOrder(), (node.name,), unattended=True))
     (row,) = node.operator.ended(started.operation.number, LONG).nodes
     assert row.error == "not-recovered"

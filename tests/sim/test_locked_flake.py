@@ -293,7 +293,7 @@ def test_system_that_a_node_builds_is_not_copied(rack):
     steps = {step.id: step for step in record.nodes[0].steps}
     assert "--store ssh-ng://" in steps["build"].command
     assert "copy" not in steps
-    assert "not known" not in steps["see-changes"].message
+    assert "unknown" not in steps["see-changes"].message
 
 
 def test_flake_without_a_copy_in_the_store_is_refused(tmp_path):

@@ -102,7 +102,7 @@ def test_node_that_needs_no_reboot_is_not_drained_and_one_that_cannot_tell_is_na
     system_of(rack, "node02").files.put("/run/reboot-required", b"")
     ran = rack.cli("reboot", "@all", "-y", "--soak=1", "--if-needed")
     assert ran.code != 0
-    assert "node05 is not rebooted, because it cannot tell" in " ".join((ran.out + ran.err).split())
+    assert "node05 will not be rebooted, because it cannot tell" in " ".join((ran.out + ran.err).split())
     assert rebooted(rack) == ["node02"]
     assert [row.node for row in Operator(rack).record(1).nodes if row.disturbed] == ["node02"]
 
@@ -334,7 +334,7 @@ def test_cancel_interrupts_no_command_and_no_later_operation_does(rack):
     release(rack, 1)
     for later in (order(), order("true"), UpdateOrder()):
         row = operator.run(later, "node04").nodes[0]
-        assert ("still runs" in row.message, row.disturbed) == (True, False)
+        assert ("still running" in row.message, row.disturbed) == (True, False)
     assert rack.cli("reboot", "node04", "-y", "--override", "busy").code == 4
     time.sleep(300)
     assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == ([], 1, 0)

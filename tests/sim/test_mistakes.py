@@ -315,7 +315,7 @@ def test_provision_of_a_plain_nixos_host_is_refused_whether_on_or_off(rack):
     text = re.sub(r"(?m)^    profile: .*", "    profile: plain", text)
     rack.inventory.write_text(re.sub(r"(?ms)^profiles:\n.*?(?=^\S)", "profiles: {plain: {services: []}}\n", text))
     operator = started(rack)
-    assert "(its system runs)" in operator.plan(ProvisionOrder(), "node04").nodes[0].skipped
+    assert "(its system is running)" in operator.plan(ProvisionOrder(), "node04").nodes[0].skipped
     assert carry_out(rack, operator.plan(OFF, "node04")).state is DONE
     assert "(it is off, and has an installed system)" in operator.plan(ProvisionOrder(), "node04").nodes[0].skipped
     assert not operator.plan(ProvisionOrder(), "node06").nodes[0].skipped
@@ -470,7 +470,7 @@ def test_an_installed_node_stays_in_use_and_reachable_after_a_move_and_a_rename(
     rack.inventory.write_text(rack.inventory.read_text().replace("  node06:", "  web:"))
     operator = started(rack)
     assert operator.states()["web"].lifecycle is Lifecycle.ACTIVE
-    assert "(its system runs" in operator.plan(ProvisionOrder(), "web").nodes[0].skipped
+    assert "(its system is running" in operator.plan(ProvisionOrder(), "web").nodes[0].skipped
     rack.do(switch_off(rack.rack.rack.machines["node06"]))
     assert "it is in use" in operator.plan(ProvisionOrder(), "web").nodes[0].skipped
 

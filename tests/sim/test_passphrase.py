@@ -256,7 +256,7 @@ def test_wrong_key_is_sent_once_holds_without_a_console_and_can_be_corrected(nod
     node.unlock_over_ssh(key=b"wrong")
     node.rack.rack.fault(node.name, "console-silent")
     number = node.operator.start(RebootOrder(**QUICK), node.name)
-    assert "disk.key does not open the disk" in node.held(number).question
+    assert "disk.key does not unlock the disk" in node.held(number).question
     assert node.received == [b"wrong\n"]
     (node.secrets / initrd.DISK_KEY).write_bytes(SECRET)
     node.assert_done(number)

@@ -83,7 +83,7 @@ def test_plan_says_whether_a_node_reboots(operator):
 def test_node_that_is_off_is_drained_and_comes_back(rack, operator):
     rack.do(switch_off(rack.rack.rack.machines["node04"]))
     assert (
-        "node04: it is off. To switch it on, run `plasmatui power on node04`"
+        "node04: it is off. To power it on, run `plasmatui power on node04`"
         in operator.plan(RebootOrder(), "node04").nodes[0].skipped
     )
     record = operator.run(DrainOrder(), "node04")

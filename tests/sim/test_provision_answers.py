@@ -288,7 +288,7 @@ def test_nothing_but_a_confirmed_and_unchanged_plan_starts_the_installer() -> No
 def test_a_dialog_holds_the_node_across_a_killed_engine_until_it_is_answered_on_the_console() -> None:
     with started(preseed(disk="")) as lab:
         number = lab.operator.start(ProvisionOrder(), NODE)
-        assert 'waits for input at "[!!] Partition disks"' in lab.held(number)
+        assert 'is waiting for input at "[!!] Partition disks"' in lab.held(number)
         time.sleep(15)  # the clock in its status line moves
         assert lab.operator.record(number).state is OperationState.HELD
         lab.site.stop_engine(signal.SIGKILL)

@@ -60,7 +60,7 @@ def test_units_that_failed_are_started(rack: Site, operator: Operator) -> None:
     do(rack, lambda: machine.system.units.fail("chainfire"))
     plan = operator.plan(RecoverOrder(), "node02")
     notes = " ".join(plan.nodes[0].notes)
-    assert "units that do not run: chainfire.service" in notes
+    assert "units that are not running: chainfire.service" in notes
     assert "suggested: starting its units" in notes
     record = operator.run(RecoverOrder(), "node02")
     assert record.state is DONE, told(record)

@@ -106,7 +106,7 @@ def test_network_that_fails_its_trial_leaves_the_disks_intact_also_if_the_engine
     evaluate(site, "node03", lambda text: text.replace(GATEWAY, "198.51.100.99"))
     operator = Operator(site)
     plan = operator.plan(KEXEC, "node03")
-    assert any("network is tried in the installer" in note for note in plan.nodes[0].notes)
+    assert any("network will be tested in the installer" in note for note in plan.nodes[0].notes)
     number = operator.begin(plan)
     operator.wait(number, "the trial", lambda record: bool(step_of(node_of(record, "node03"), "try-network")))
     site.do(asyncio.sleep(20))

@@ -129,7 +129,7 @@ def test_node_in_rescue_can_be_wiped_on_purpose(site):
     install(site, node07=site.machines[0])
     follow(site, ["boot node07"])
     for ran in (site.type("ssh -y @all true", FAILED), site.type("sshkeys rotate --plan")):
-        assert "runs the installer" in " ".join((ran.out + ran.err).split())
+        assert "is running the installer" in " ".join((ran.out + ran.err).split())
     site.order("replace node07 --confirm node07")
     assert site.machines[0].disks[0].wipes == 2
 

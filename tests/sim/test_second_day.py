@@ -123,6 +123,6 @@ def test_rotated_key_leaves_the_flake_and_a_rollback_warns_of_it(site):
     site.order("update a -y --soak 1")
     declare()
     plan = site.type("rollback a --plan").out
-    assert ("retired since" in plan, "laptop" in plan, "lock ssh.key out" in plan) == (True, False, False)
+    assert ("since been retired" in plan, "laptop" in plan, "lock ssh.key out" in plan) == (True, False, False)
     system.files.put("/root/.ssh/authorized_keys", b"")  # the engine's connection stays open
     assert "lock ssh.key out" in site.type("rollback a --plan").out

@@ -80,7 +80,7 @@ def test_workers_go_in_batches_behind_a_canary_and_voters_one_by_one(rack: Site,
     states = operator.states()
     assert {states[name].lifecycle for name in names} == {Lifecycle.ACTIVE}
     again = operator.run(order, "node01", "node04")
-    assert {node.message for node in again.nodes} == {"it runs this system already"}
+    assert {node.message for node in again.nodes} == {"it is already running this system"}
 
 
 def test_a_bad_build_goes_back_by_itself_and_the_rest_is_not_begun(rack: Site, operator: Operator) -> None:
@@ -98,8 +98,8 @@ def test_a_bad_build_goes_back_by_itself_and_the_rest_is_not_begun(rack: Site, o
     assert f"Rolled back to generation {before}; healthy again" in bad.message
     assert "chainfire" in " ".join(bad.evidence)
     rest = [node for node in record.nodes if node.node != first]
-    assert all(node.state is CANCELLED and f"not begun, since {first} failed" in node.message for node in rest), told(
-        record
+    assert all(node.state is CANCELLED and f"not started, because {first} failed" in node.message for node in rest), (
+        told(record)
     )
     assert all(step_of(node, "arm") is None for node in rest)
     system = system_of(rack, first)
@@ -117,7 +117,7 @@ def test_a_node_whose_network_dies_comes_back_by_itself(rack: Site, operator: Op
     rack.rack.clear("node05")
     part = record.nodes[0]
     assert (part.state, part.error) == (FAILED, "ssh-lost"), told(record)
-    assert "rolled back by itself" in part.message
+    assert "rolled back automatically" in part.message
     assert "healthy again" in part.message
     assert (machine.counters.orders, machine.counters.boots) == (orders, boots), "nobody had to touch it"
     system = system_of(rack, "node05")
@@ -149,7 +149,7 @@ def test_a_build_that_fails_leaves_every_node_alone(rack: Site, operator: Operat
     assert record.state is FAILED, told(record)
     assert (node_of(record, "node06").state, node_of(record, "node06").error) == (FAILED, "build-failed")
     others = [node_of(record, name) for name in ("node05", "node01")]
-    assert all(node.state is CANCELLED and "not begun, since node06 failed" in node.message for node in others)
+    assert all(node.state is CANCELLED and "not started, because node06 failed" in node.message for node in others)
     assert not [step for node in record.nodes for step in node.steps if step.id in ("balancer-drain", "arm", "test")]
 
 

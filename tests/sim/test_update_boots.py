@@ -104,7 +104,7 @@ def test_without_a_reboot_such_a_release_boots_next_and_so_does_the_one_before(r
     newer = release(rack, 12, "6.12.95", of="26.05")
     part = operator.run(order, name).nodes[0]
     assert part.after == f"generation {number + 1} at the next boot"
-    assert "it has a different D-Bus implementation. The node runs its old system until you run" in part.message
+    assert "it has a different D-Bus implementation. The node will run its old system until you run" in part.message
     assert system.current is not None
     assert (system.current.version, system.generations[system.default].build.version) == (older, newer)
     assert operator.run(RollbackOrder(to=number), name).state is DONE

@@ -162,7 +162,7 @@ def test_a_backup_gives_up_when_the_group_misses_the_service(rack: Site, operato
     part = record.nodes[0]
     assert (part.state, part.error) == (OperationState.FAILED, "quorum-lost"), told(record)
     assert "chainfire has no majority without node02" in part.message
-    assert "chainfire runs again" in part.message
+    assert "chainfire is running again" in part.message
     assert runs(rack, "node02", "chainfire")
     assert len(lost_for(rack)) == before + 1
     units(rack, "node03", "start", "chainfire")

@@ -72,14 +72,14 @@ def test_power_order_acts_at_once_on_a_node_that_an_update_waits_for(rack, opera
     early = operator.plan(CYCLE, NODE)
     at(operator, update, "wait-system")
     time.sleep(3)
-    assert confirm(rack, early).differences == (f"{NODE}: operation {update} waits for it now",)
+    assert confirm(rack, early).differences == (f"{NODE}: operation {update} is now waiting for it",)
     rack.rack.clear(NODE)
     plan, late = operator.plan(CYCLE, NODE), operator.plan(CYCLE, NODE)
-    assert "acts at once" in plan.nodes[0].notes[0]
+    assert "will run immediately" in plan.nodes[0].notes[0]
     assert carry_out(rack, plan).state is DONE
     assert operator.states()[NODE].operation == update
     operator.ended(update)
-    assert confirm(rack, late).differences[-1] == f"{NODE}: operation {update} has gone on"
+    assert confirm(rack, late).differences[-1] == f"{NODE}: operation {update} has moved on"
     assert power_orders(rack) == {NODE: 1}
 
 
@@ -94,7 +94,7 @@ def test_power_order_acts_at_once_while_recover_waits_out_a_silence(rack, operat
     time.sleep(60)
     rack.rack.fault(NODE, "slow-post=3200")  # 160 s at this speed, which outlasts the first wait
     plan = operator.plan(PowerOrder(action), NODE)
-    assert "acts at once" in plan.nodes[0].notes[0]
+    assert "will run immediately" in plan.nodes[0].notes[0]
     assert carry_out(rack, plan).state is DONE
     record = operator.ended(number, limit=600)
     assert (record.state is DONE) == (action is PowerAction.RESET), told(record)

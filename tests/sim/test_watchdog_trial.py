@@ -24,9 +24,9 @@ def remove_bmc(site):
 @pytest.mark.parametrize(
     ("step", "phase", "has_bmc", "boot_status", "message"),
     [
-        ("reboot", Phase.BOOTING, False, "32", "stopped in the trial boot of the new system, and its watchdog has"),
+        ("reboot", Phase.BOOTING, False, "32", "stopped in the trial boot of the new system, and its watchdog reset"),
         ("reboot", Phase.BOOTING, True, "0", "did not boot the new system, or restarted before"),
-        ("see-health-again", Phase.UP, False, "32", "was being checked, because its watchdog has reset it"),
+        ("see-health-again", Phase.UP, False, "32", "was being checked, because its watchdog reset it"),
     ],
 )
 def test_update_reports_the_reset_and_rejects_the_new_system(monkeypatch, step, phase, has_bmc, boot_status, message):

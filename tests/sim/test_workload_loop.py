@@ -120,7 +120,7 @@ def test_the_window_is_checked_again_after_the_drain(operator, slurm, rack):
     window(6, 9)
     slurm.jobs.clear()
 
-    waits(operator, number, "waits for a maintenance window")
+    waits(operator, number, "waiting for a maintenance window")
     assert not slurm.rebooted(BUSY)
 
 

@@ -62,7 +62,7 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
         await ui.settle(lambda: ui.context.store.state("node04").facts.workloads and ui.context.store.groups)
         rows = await dialog_of(ui, "reboot node04")
         assert re.fullmatch(r"Reboot node04\. About \d+m \(not measured yet\)\.", rows[0])
-        assert rows[1:] == ["2 VMs move."]
+        assert rows[1:] == ["2 VMs will move."]
         assert squeezed(plan_lines(ui.dialog.plan))[:3] == [*rows, ""], "--plan begins with the same lines"
         await ui.press("escape")
 
@@ -70,8 +70,8 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
         first, *rest = squeezed(brief_lines(PLAIN, ui.dialog.plan))
         assert first.startswith("Update 5 nodes (node[01-05]), one at a time, node04 first. About ")
         assert [re.sub(r"\d+ VMs", "N VMs", re.sub(r"node\d+", "nodeN", row)) for row in rest] == [
-            "Each node reboots (Linux 6.12.41 -> 6.12.58). N VMs move.",
-            "Each node rolls back if it is unhealthy, and the rest stop.",
+            "Each node will reboot (Linux 6.12.41 -> 6.12.58). N VMs will move.",
+            "Each node will roll back if it is unhealthy, and the rollout will stop.",
             "+ Quorum is safe. The leader, nodeN, goes last.",
         ]
         assert ui.dialog.query_one("#frame").size.height <= 8
@@ -121,17 +121,17 @@ LINUX = (Change("Linux", "6.12.41", "6.12.58"), Change("initrd"))
                 Reboot.YES, LINUX, (Work(2, "VM", ("node05",)),), ("a.service",), 4, 0, WayBack.ONE_TIME_BOOT, 3
             ),
             [
-                "Reboots It reboots (Linux 6.12.41 -> 6.12.58, initrd).",
-                "Moves 2 VMs move to node05.",
+                "Reboots It will reboot (Linux 6.12.41 -> 6.12.58, initrd).",
+                "Moves 2 VMs will move to node05.",
                 "Changes 4 packages; restarts a.service",
-                "Rollback It returns to generation 3 if it is unhealthy afterwards. The new system becomes the default "
-                "only when it is healthy.",
+                "Rollback It will roll back to generation 3 if it is unhealthy afterwards. The new system becomes "
+                "the default only when it is healthy.",
             ],
         ),
         (
             Consequences(boot_changes=LINUX[:1], packages=1, growth=2000, way_back=WayBack.NONE, no_way_back="why"),
             [
-                "Reboots It does not reboot, so these changes take effect only at its next boot: "
+                "Reboots It will not reboot, so these changes take effect only at its next boot: "
                 "Linux 6.12.41 -> 6.12.58.",
                 "Changes 1 package; +2 kB",
                 "Rollback It has NO ROLLBACK: why.",
@@ -141,7 +141,7 @@ LINUX = (Change("Linux", "6.12.41", "6.12.58"), Change("initrd"))
             Consequences(way_back=WayBack.TIMER, phases={"switch": 60.0, "reboot": 600.0}),
             [
                 "Reboots It needs no reboot.",
-                "Rollback It rolls back if it is unhealthy afterwards. A timer on the node does that.",
+                "Rollback It will roll back if it is unhealthy afterwards. A timer on the node does that.",
                 "Takes About 1m",
             ],
         ),
@@ -257,7 +257,7 @@ def test_a_sentence_about_some_nodes_has_them_as_its_subject() -> None:
     kinds = (Consequences(Reboot.YES), Consequences(unchanged=True), Consequences(unchanged=True))
     nodes = tuple(NodePlan(f"n{number}", consequences=known) for number, known in enumerate(kinds, 1))
     rows = squeezed(brief_lines(PLAIN, Plan(UpdateOrder(), nodes, Pace(), "", 2)))
-    assert rows[1:] == ["n1 reboots.", "Each of n[2-3] has nothing to change."]
+    assert rows[1:] == ["n1 will reboot.", "Each of n[2-3] has nothing to change."]
 
 
 async def test_decommission_keeps_the_data_unless_erasing_is_chosen(rack_cockpit) -> None:
@@ -273,7 +273,7 @@ async def test_decommission_keeps_the_data_unless_erasing_is_chosen(rack_cockpit
         await ui.plan("E")
         await ui.type("node04")
         await ui.start("enter")
-        await ui.settle(lambda: "The disks keep their data. Left for you: " in "".join(ui.toasts()), 300)
+        await ui.settle(lambda: "The disks keep their data. Still to do: " in "".join(ui.toasts()), 300)
 
 
 DISK = "/dev/nvme1n1 WDC WUS4BB096D7P3E3 (A0251ED36A) 960 GB, now: gpt, 1 partition: xfs"

@@ -11,7 +11,7 @@ async def test_an_update_leaves_out_a_node_in_its_installer_and_ends_all_marks(r
         await ui.context.link.ask(wire.StartOrder(BootOrder(), ("node05",)))
         await ui.settle(lambda: ui.world.operations[1].state.ended, 300)
         await ui.plan("a", "O")
-        assert "node05: it runs the installer" in "".join(each.skipped for each in ui.dialog.plan.nodes)
+        assert "node05: it is running the installer" in "".join(each.skipped for each in ui.dialog.plan.nodes)
         await ui.start("y")
         assert not ui.context.marks
 

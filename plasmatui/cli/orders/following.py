@@ -140,6 +140,6 @@ def _doing(node: NodeRecord) -> str:
         return f"{node.node} started"
     step = node.steps[-1]
     phases = [each.phase for each in node.phases]
-    at = f" {step.phase} [{phases.index(step.phase) + 1}/{len(phases)}]" if step.phase in phases else ""
+    at = f" {step.phase.label} [{phases.index(step.phase) + 1}/{len(phases)}]" if step.phase in phases else ""
     usual = f" (usually {units.duration(step.usual)})" if step.usual else ""
     return f"{node.node}{at} {units.duration(time.time() - step.begin)}{usual}: {clean(doing(step) or step.text)}"

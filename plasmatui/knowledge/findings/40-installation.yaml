@@ -123,7 +123,7 @@ findings:
       If the system is meant to use another NIC, give the node a `production_ip`.
     seen: The configuration names its interfaces by MAC address or by name, and that of the SSH login is not among them.
     example:
-      - 'node07: The new system would not set up the card eno2 (52:54:00:12:34:56), through which the installer is reached.'
+      - 'node07: The new system would not set up the NIC eno2 (52:54:00:12:34:56), through which the installer is reached.'
 
   - id: install-unreachable
     severity: error

@@ -39,7 +39,7 @@ findings:
       console, and add `--without-way-back` to the command.
     seen: The boot loader cannot boot a system once, or its files do not name the old system as the default.
     example:
-      - 'node04: no way back from its reboot: its /boot is on RAID, where GRUB cannot clear a choice for one boot'
+      - 'node04: there is no rollback if its reboot fails: its /boot is on RAID, where GRUB cannot clear a choice for one boot'
 
   - id: run-failed
     severity: error
@@ -49,7 +49,7 @@ findings:
       Read its output with `plasmatui ops log NUMBER NODE`, and remove the cause. A retry runs the command again.
     seen: The command ends with an exit status other than 0.
     example:
-      - 'node04: the command ended with status 100, so the node was not rebooted'
+      - 'node04: the command exited with status 100, so the node was not rebooted'
 
   - id: run-unfinished
     severity: error
@@ -60,7 +60,7 @@ findings:
       written.
     seen: A person answers `stop` after the time limit, after a cancel, or when the command has left no exit status.
     example:
-      - 'node04: the command was left to itself, and may still run, so the node was not rebooted'
+      - 'node04: the command was not stopped, and may still be running, so the node was not rebooted'
 
   - id: run-left-processes
     severity: error
@@ -93,7 +93,7 @@ findings:
       `luks`, which unlocks over SSH, or add an `unlock` hook.
     seen: The console shows the prompt, or the initrd has refused the passphrase that the engine holds.
     example:
-      - 'node04 waits for the passphrase of its disk ("Please enter passphrase for disk crypted"), and was left so.'
+      - 'node04 is waiting for the passphrase of its disk ("Please enter passphrase for disk crypted"), and was left so.'
 
   - id: generation-missing
     severity: error
@@ -167,7 +167,7 @@ findings:
       The engine or the connection ended during a step that changes something, and it cannot be determined whether the
       step took effect.
     example:
-      - 'node07: Switch the power off and on: this step was started, and it is not known whether it finished.'
+      - 'node07: Power-cycle the machine: this step was started, and it is unknown whether it finished.'
 
   - id: inventory
     severity: error

@@ -61,7 +61,7 @@ findings:
     remedy: See which steps were done, and how to continue, with `plasmatui ops show NUMBER`.
     seen: A user pressed `K` in the TUI or ran `plasmatui ops cancel`.
     example:
-      - cancelled after "Switch the power on", without waiting for its effect
+      - cancelled after "Power on the machine", without waiting for its effect
 
   - id: skipped
     severity: info

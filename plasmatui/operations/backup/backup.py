@@ -145,7 +145,7 @@ async def _service(
         if quiesce:
             await service_pause.stop(work, service, lambda: _room(work, order, data.bytes))
         elif not order.live:
-            work.skip(f"stop-{name}", "it did not run")
+            work.skip(f"stop-{name}", "it was not running")
         copy = partial(service_pause.while_stopped, work, service, stream.copying) if quiesce else stream.copying.run
         await work.act(f"stream-{name}", copy, seen=stream.seen, stop=stream.copying.stop)
     except (NodeFailedError, NodeLeftError) as error:
@@ -178,11 +178,13 @@ async def _start_again(work: NodeWork, service: Service, failure: NodeFailedErro
         before = f"{failure}; and " if failure is not None else ""
         raise NodeFailedError(error.id, f"{before}{error.message}", error.evidence) from None
     if failure is None and work.left:
-        raise NodeLeftError(f"{work.left}; {service.name} runs again, but the backup of {work.node} is incomplete")
+        raise NodeLeftError(
+            f"{work.left}; {service.name} is running again, but the backup of {work.node} is incomplete"
+        )
     if isinstance(failure, NodeLeftError):
-        raise NodeLeftError(f"{failure}; {service.name} runs again, but the backup of {work.node} is incomplete")
+        raise NodeLeftError(f"{failure}; {service.name} is running again, but the backup of {work.node} is incomplete")
     if failure is not None:
-        text = f"{failure.message}; {service.name} runs again, but the backup of {work.node} is incomplete"
+        text = f"{failure.message}; {service.name} is running again, but the backup of {work.node} is incomplete"
         raise NodeFailedError(failure.id, text, failure.evidence)
 
 
@@ -282,7 +284,7 @@ class _Stream:
             work.log(line)
         changed = ended.status == 1 and not part.quiesced  # GNU tar: a file changed while it was read
         if ended.status != 0 and not changed:
-            text = f"{work.node}: tar of {part.path} ended with status {ended.status}"
+            text = f"{work.node}: tar of {part.path} exited with status {ended.status}"
             raise NodeFailedError("backup-failed", f"{text}: {lines[-1] if lines else 'no output'}", lines)
 
 

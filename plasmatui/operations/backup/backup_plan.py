@@ -92,8 +92,7 @@ def _service_steps(order: BackupOrder, service: Service, site: Site, ssh: str, p
     name, unit = service.name, service.unit_name
     stream = Step(
         f"stream-{name}",
-        f"Copy the data of {name}"
-        + (" while it runs (the copy is like a disk after a power failure)" if order.live else ""),
+        f"Copy the data of {name}" + (" while it is running (the copy is only crash-consistent)" if order.live else ""),
         f"{ssh}tar --create {service.data} > {place}/{name}.tar",
         STREAM_LIMIT,
         proof=f"{place}/{name}.json records the archive's size and SHA-256",
@@ -109,7 +108,7 @@ def _service_steps(order: BackupOrder, service: Service, site: Site, ssh: str, p
             f"Stop {name}, so that its data does not change",
             f"{ssh}systemctl stop {unit}",
             STOP_LIMIT,
-            precondition="the service runs, and its raft group keeps a majority without this node",
+            precondition="the service is running, and its raft group keeps a majority without this node",
             effect=Effect.STOPS_SERVICE,
             service=name,
             phase=Phase.BACKUP,
@@ -157,7 +156,7 @@ async def look(order: BackupOrder, plans: tuple[NodePlan, ...], site: Site) -> t
     order = msgspec.structs.replace(order, name=name, leaders=tuple(sorted(leads)), snapshots=snapshots)
     leads = {node: group for node, group in leads.items() if group not in snapshots}
     notes = tuple(
-        f"{each} cannot make a snapshot, so its files are copied: {why}" for each, why in refusals.items() if why
+        f"{each} cannot make a snapshot, so its files will be copied: {why}" for each, why in refusals.items() if why
     )
     plans = tuple(msgspec.structs.replace(plan, notes=(*plan.notes, *notes)) for plan in plans)
     return order, tuple(await asyncio.gather(*(_look(order, plan, site, leads) for plan in plans)))
@@ -172,7 +171,7 @@ def _problem(order: BackupOrder, site: Site) -> str:
         if name not in known:
             return f"--service {name}: the inventory has no such service. It has these: {', '.join(known)}"
         if not known[name].data:
-            return f"--service {name}: its data directory is not known. Set services.{name}.data in the inventory"
+            return f"--service {name}: its data directory is unknown. Set services.{name}.data in the inventory"
     return ""
 
 
@@ -196,14 +195,16 @@ async def _look(order: BackupOrder, plan: NodePlan, site: Site, leads: dict[str,
 
     notes = [f"{node}: {each.service} {units.size(each.bytes)} in {each.path}" for each in found.data]
     notes += [
-        f"{node}: {each.service} is not running, and the backup does not start it"
+        f"{node}: {each.service} is not running, and the backup will not start it"
         for each in found.data
         if not each.active
     ]
     if node in leads and not order.live:
-        notes.append(f"{node}: it leads {leads[node]}, so it goes last. Another leader is elected while it is copied")
+        notes.append(
+            f"{node}: it leads {leads[node]}, so it goes last. Another leader will be elected during its backup"
+        )
     if order.live:
-        notes.append(f"{node}: with --live, the backup is like a disk after a power failure, and its manifest says so")
+        notes.append(f"{node}: with --live, the backup is only crash-consistent, and its manifest says so")
     if order.secrets:
-        notes.append(f"{node}: the backup contains the node's secrets, so protect it as you protect them")
+        notes.append(f"{node}: the backup will contain the node's secrets, so protect it accordingly")
     return NodePlan(node, steps(order, node, site), "", (*plan.notes, *notes))

@@ -81,7 +81,7 @@ async def refusal(site: Site, name: str) -> str:
         async with clients.stream("GET", await _leader(site, name, clients.nodes_of(name)[:3]), name, PATH):
             return ""
     except ServiceError as error:
-        return f"services.{name}.token is no management token" if _denied(error) else error.cause
+        return f"services.{name}.token is not a management token" if _denied(error) else error.cause
 
 
 def _denied(error: ServiceError) -> bool:

@@ -206,7 +206,7 @@ async def _one(work: NodeWork, backup: str, item: Item) -> None:
         if item.target.active or work.history.was_begun(f"stop-{name}"):
             await service_pause.stop(work, service, _nothing)
         else:
-            work.skip(f"stop-{name}", "it did not run")
+            work.skip(f"stop-{name}", "it was not running")
         with work.uncancelled():
             await place(work, item)
             await service_pause.start(work, service)
@@ -293,7 +293,7 @@ class _Copy:
         if ended.status != 0:
             lines = last_lines(ended.err)
             reason = lines[-1] if lines else "no output"
-            text = f"{work.node}: {argv[0]} ended with status {ended.status}: {reason}"
+            text = f"{work.node}: {argv[0]} exited with status {ended.status}: {reason}"
             raise NodeFailedError("restore-failed", f"{text}; its data was not changed", lines)
         if item.part.codec == SNAPSHOT:
             await snapshots.unpack(work, snapshot, item.beside, item.target.path, item.part.raft or RaftSeen())

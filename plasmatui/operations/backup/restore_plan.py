@@ -47,7 +47,7 @@ def manifest_of(backup: str, node: str, site: Site) -> NodeManifest:
     if found.head.cluster != site.inventory().cluster:
         raise BackupError(f"{backup}: this backup belongs to the cluster {found.head.cluster}")
     if node not in found.nodes:
-        why = "its part is not whole" if node in found.missing else "it is not in it"
+        why = "its part is incomplete" if node in found.missing else "it is not in the backup"
         raise BackupError(f"{backup}: {node}: {why}")
     return found.nodes[node]
 
@@ -269,12 +269,12 @@ def _look(order: RestoreOrder, plan: NodePlan, site: Site) -> NodePlan:
 
 def notes_of(node: str, manifest: NodeManifest, parts: tuple[Part, ...], *, alone: bool = True) -> tuple[str, ...]:
     """Return notes for the user about the restored data. `alone`: the other members of its groups keep their data."""
-    notes = [f"{node}: backed up {manifest.end}, generation {manifest.generation or 'not known'}"]
+    notes = [f"{node}: backed up {manifest.end}, generation {manifest.generation or 'unknown'}"]
     for part in parts:
         how = (
             "read while it was stopped"
             if part.quiesced
-            else "copied while the service ran, so it is like a disk after a power failure"
+            else "copied while the service was running, so it is only crash-consistent"
         )
         how = "a snapshot that the running service wrote" if part.codec == SNAPSHOT else how
         notes.append(f"{node}: {part.service}, {units.size(part.bytes)}, {how}")

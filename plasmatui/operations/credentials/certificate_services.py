@@ -79,11 +79,11 @@ async def take(work: NodeWork, service: str, shows: Shows, *, put_back: bool = F
         NodeLeftError: the operation was cancelled.
     """
     if service not in shows.running:
-        return f"{service} does not run; it loads the certificate when it starts"
+        return f"{service} is not running; it will load the certificate when it starts"
     if service in shows.own:
         return f"{service} has its own certificate"
     if await shown_by(work.site, work.node, service) == shows.wanted and not await _missing(work, service):
-        work.log(f"{service} shows it already")
+        work.log(f"{service} already presents it")
         return ""
     if not put_back and not work.overridden and work.site.inventory().services[service].raft:
         await _guard(work, service)
@@ -130,7 +130,7 @@ async def _guard(work: NodeWork, service: str) -> None:
         refusal = (await work.site.guard.look((work.node,))).refused
         if not refusal:
             return
-        work.progress(f"waits: {refusal}")
+        work.progress(f"waiting: {refusal}")
         if work.left:
             raise NodeLeftError(f"{work.left} before {service} was restarted")
     raise NodeFailedError("refused", f"{work.node}: {service} is not restarted: {refusal}")
@@ -173,7 +173,7 @@ async def _failed(work: NodeWork, service: str) -> NodeFailedError:
     argv = ("journalctl", "--output=cat", "--lines=6", "--no-pager", f"--unit={unit}")
     output = (await system(work).run(argv, limit=SYSTEMCTL_LIMIT)).out.decode(errors="replace").splitlines()
     lines = tuple(clean_line(line, 300) for line in output if line.strip())
-    return NodeFailedError("service-unhealthy", f"{work.node}: {service} does not start", lines)
+    return NodeFailedError("service-unhealthy", f"{work.node}: {service} failed to start", lines)
 
 
 async def _wait_well(work: NodeWork, service: str, wanted: str) -> None:
@@ -227,6 +227,6 @@ async def _vms(work: NodeWork) -> str:
 
     listed = await list_vms(work.site.cluster(), (work.node,))
     if work.node in listed.unknown:
-        return f"its VMs are not known ({listed.unknown[work.node]})"
+        return f"its VMs are unknown ({listed.unknown[work.node]})"
     count = len(listed.on(work.node))
     return f"{count} VM{'s' if count > 1 else ''} of the cluster run{'' if count > 1 else 's'} there" if count else ""

@@ -140,11 +140,11 @@ def _notes(
     node: str, services: tuple[str, ...], running: frozenset[str], own: frozenset[str], silent: tuple[str, ...]
 ) -> tuple[str, ...]:
     stopped = [service for service in services if service not in running]
-    notes = [f"{node}: {', '.join(stopped)}: not running, and not started by this operation"] if stopped else []
+    notes = [f"{node}: {', '.join(stopped)}: not running, and will not be started by this operation"] if stopped else []
     if own:
         notes.append(
-            f"{node}: {', '.join(sorted(own))}: its certificate does not come from this node's files, so it is left "
-            "as it is"
+            f"{node}: {', '.join(sorted(own))}: its certificate does not come from this node's files, so it will not "
+            "be changed"
         )
     if silent:
         notes.append(

@@ -85,7 +85,7 @@ def _load(node: str, service: str, unit: str) -> Step:
         f"Make {service} load the new certificate",
         f"ssh {node} systemctl reload {unit}, or restart if that is not enough",
         RESTART_LIMIT,
-        precondition="it runs, and presents the node's certificate",
+        precondition="it is running, and presents the node's certificate",
         proof="it is healthy over TLS and shows the new certificate's fingerprint",
         effect=Effect.RELOADS_SERVICE,
         service=service,

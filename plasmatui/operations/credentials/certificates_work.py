@@ -57,7 +57,7 @@ async def _leaders(site: Site) -> dict[str, str]:
 async def _look(plan: NodePlan, site: Site, pinned: list[str], leads: str) -> NodePlan:
     used = [service for service in rotating(plan.node, site) if service in pinned]
     if used:
-        text = f"services.{used[0]}.verify_tls pins the present certificate. Replace that pin by the CA's file first"
+        text = f"services.{used[0]}.verify_tls pins the current certificate. Replace that pin with the CA's file first"
         return NodePlan(plan.node, skipped=f"{plan.node}: {text}")
     try:
         found = await find(plan.node, site, NodeFiles(plan.node, ""))

@@ -63,7 +63,7 @@ def steps(order: SetBmcPasswordOrder, node: str, site: Site) -> tuple[Step, ...]
         Step("make-password", "Write a random password to a new file", f"write {file}, mode 0600", 60.0),
         Step(
             "set-password",
-            "Give it to the BMC",
+            "Set it on the BMC",
             change,
             passwords.LONGEST + 3 * ASK_LIMIT,
             proof="a login with it",

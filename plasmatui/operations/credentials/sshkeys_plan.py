@@ -56,7 +56,7 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
         ),
         Step(
             "switch-inventory",
-            "Name the new key in the inventory, once for all nodes",
+            "Set the new key in the inventory, once for all nodes",
             f"edit {site.inventory().path}: ssh.key: {new}",
             SWITCH_LIMIT,
             precondition="nodes outside the set accept the new key too. You are asked if one does not answer",

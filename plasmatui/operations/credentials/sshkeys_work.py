@@ -59,7 +59,7 @@ def _problem(order: SshKeysRotateOrder) -> str:
     """Return why no key can be rotated, or ""."""
     if not order.old:
         return (
-            "ssh.key is not given in the inventory, so the keys come from an agent or from your ~/.ssh. Replace them "
+            "ssh.key is not set in the inventory, so the keys come from an agent or from your ~/.ssh. Replace them "
             "there."
         )
     old = Path(os.path.expanduser(order.old))
@@ -91,7 +91,7 @@ async def _look(order: SshKeysRotateOrder, plan: NodePlan, site: Site) -> NodePl
     lines = sum(1 for line in text.splitlines() if line.strip() and not line.lstrip().startswith("#"))
     own = has_key(text, await asyncio.to_thread(public_line, order.old))
     keys = "1 key" if lines == 1 else f"{lines} keys"
-    note = f"{plan.node}: {keys} in authorized_keys{'' if own else ', the old one is let in by its configuration'}"
+    note = f"{plan.node}: {keys} in authorized_keys{'' if own else ', the old one is authorized by its configuration'}"
     return NodePlan(plan.node, steps, "", (*plan.notes, note))
 
 
@@ -277,7 +277,7 @@ async def _see_outside(work: NodeWork, order: SshKeysRotateOrder) -> None:
             {SWITCH: "switch", STOP: "leave both keys everywhere"},
         )
         if answer == STOP:
-            raise NodeLeftError("ssh.key was not changed, since the answer was stop. The node accepts both keys")
+            raise NodeLeftError("ssh.key was not changed, because the answer was stop. The node accepts both keys")
 
 
 async def _asked(ask: Callable[[], Awaitable[bool]]) -> bool | str:
@@ -309,4 +309,4 @@ async def _remove(work: NodeWork, order: SshKeysRotateOrder, old: str) -> None:
                 f"the new key was refused after the old one was removed ({error.message}), so the old key was put back"
             )
             raise NodeFailedError("ssh-refused", f"{work.node}: {why}") from None
-        work.log(f"{path}: the old key was taken out")
+        work.log(f"{path}: the old key was removed")

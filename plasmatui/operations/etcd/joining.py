@@ -52,7 +52,7 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
         found.append(
             Step(
                 f"promote-{name}",
-                f"Give it a vote in {name} when it is in sync",
+                f"Promote it to a voter of {name} when it is in sync",
                 "POST /v3/cluster/member/promote",
                 SYNC_LIMIT,
                 proof=f"{name} lists it as a voter",
@@ -96,7 +96,7 @@ async def _join(work: NodeWork, service: Service) -> None:
         group = await _group(work, name)
         member = group.member(work.node)
         if member is not None and member.status != NEVER_STARTED:
-            work.log(f"{name}: {work.node} is a member already")
+            work.log(f"{name}: {work.node} is already a member")
             return
         if group.leader:
             try:
@@ -149,7 +149,7 @@ async def _promote(work: NodeWork, service: Service) -> None:
         member = group.member(work.node)
         if not group.readable or (member is not None and member.voter):
             return
-        text = f"{name}: {work.node} {'is no member' if member is None else member.condition}"
+        text = f"{name}: {work.node} {'is not a member' if member is None else member.condition}"
         if group.leader and member is not None and member.answers:
             try:
                 await promote(work.site.cluster(), group, member)

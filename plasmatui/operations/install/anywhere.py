@@ -111,7 +111,7 @@ def call_steps(node: str) -> tuple[Step, ...]:
         boot_order.STEP,
         Step(
             "reboot",
-            "Reboot into the new system; switch it off and on if its BMC had to be set to the disk",
+            "Reboot into the new system; power-cycle it if its BMC had to be set to the disk",
             call.format("reboot"),
             REBOOT_LIMIT,
             settles=True,
@@ -237,7 +237,7 @@ class Calls:
 
     def _stage_ends(self, stages: list[Stage]) -> None:
         if stages:
-            self.work.site.boots.stage(self.work.node, stages[-1], "done", "nixos-anywhere went on")
+            self.work.site.boots.stage(self.work.node, stages[-1], "done", "nixos-anywhere continued")
 
     async def _call(self, run: JobRun, phase: Phase, *, mount: str = "") -> None:
         from plasmatui.nix.extrafiles import build as build_tree

@@ -35,7 +35,7 @@ TIMEOUT: Final = 60.0
 
 STEP: Final = Step(
     "boot-disk",
-    "Make the new disk boot first, and end a boot override that the BMC has kept",
+    "Make the new disk boot first, and clear any boot override that the BMC has kept",
     "efibootmgr in a NixOS installer; bootdev none, or else bootdev disk --persistent",
     30 * TIMEOUT,
     effect=Effect.HARMLESS,

@@ -47,8 +47,8 @@ async def with_retry(
 async def _answers_again(work: NodeWork, host: Host) -> bool:
     def report(attempt: Try) -> None:
         if work.left:
-            raise NodeLeftError(f"{work.left}; its copy had broken off")
-        work.progress(f"the copy broke off; waiting for SSH: {attempt.reason}")
+            raise NodeLeftError(f"{work.left}; its copy had been interrupted")
+        work.progress(f"the copy was interrupted; waiting for SSH: {attempt.reason}")
 
     try:
         await host.wait_up(RECONNECT_TIMEOUT, on_try=report)

@@ -48,10 +48,10 @@ def closure_steps(node: str, site: Site, *, substitute: bool = False) -> tuple[S
         ),
         Step(
             "copy",
-            "Copy the system to the node's store, without changing what runs",
+            "Copy the system to the node's store, without activating it",
             f"nix copy {'--substitute-on-destination ' * substitute}--to ssh://root@{node} TOPLEVEL",
             COPY_LIMIT,
-            proof="nix copy ends with 0",
+            proof="nix copy exits with 0",
             effect=Effect.HARMLESS,
             phase=Phase.COPY,
             retries=1,
@@ -127,7 +127,7 @@ async def _copy(work: NodeWork, run: JobRun, log: BuildLog, toplevel: str, subst
     nix = str(find_tool("nix", work.site.inventory()))
     host, env = await _reach(work)
     argv = flake.copy_argv(nix, (toplevel,), host, substitute=substitute)
-    work.progress("waits for other copies")
+    work.progress("waiting for other copies")
     async with work.site.copies.slot(max(1, work.pace.parallel)):
         ending = await run.start(argv, env)
         if ending.code != 0 and were_collected((toplevel,), log.printed):

@@ -96,7 +96,7 @@ async def confirm_formatting(work: NodeWork, formatted: Sequence[Formatted]) -> 
             answer = await work.ask(question, {FORMAT: "format it, and lose its data", **LEAVE}, destroying=(FORMAT,))
             if answer == STOP:
                 raise NodeLeftError(f"nothing was wiped, because {doubt_about(each)}")
-        work.log(f"formats: {each.title}, which {'is blank' if each.is_blank else 'a person has confirmed'}")
+        work.log(f"formats: {each.title}, which {'is blank' if each.is_blank else 'the operator confirmed'}")
 
 
 def doubt_about(formatted: Formatted) -> str:

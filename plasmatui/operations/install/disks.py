@@ -66,8 +66,9 @@ async def _check_installer(node: str, host: Host, site: Site) -> None:
         named = next((line for line in text.splitlines() if line.startswith("PRETTY_NAME")), "no os-release")
         raise NodeFailedError(
             "not-an-installer",
-            f"{node} runs no NixOS installer (no VARIANT_ID=installer), so nothing is wiped. Boot the installer with "
-            f'`plasmatui boot {node}`. An image of your own needs system.nixos.variant_id = "installer".',
+            f"{node} is not running a NixOS installer (no VARIANT_ID=installer), so nothing is wiped. "
+            f"Boot the installer with `plasmatui boot {node}`. "
+            'An image of your own needs system.nixos.variant_id = "installer".',
             (named,),
         )
     await observe_installer(node, host, site)
@@ -139,7 +140,7 @@ async def installer_disks(node: str, site: Site) -> tuple[tuple[Disk, ...], tupl
     found = match(wanted, await read_disks(node, host))
     _refuse(node, found.problems)
     better = tuple(
-        f"replace {name} by {lasting} in the inventory, because {name} may mean another disk after a reboot"
+        f"replace {name} with {lasting} in the inventory, because {name} may mean a different disk after a reboot"
         for name, disk in zip(wanted, found.disks, strict=True)
         if not name.startswith(LASTING) and (lasting := nix_disks.lasting_name(disk))
     )
@@ -165,7 +166,7 @@ async def check_disks(
     formatted = [] if wiped else await read_formatted(host, layout, there)
     for name, data in kept.items():
         if all(each.disk != data for each in formatted):
-            work.log(f"leaves alone: {name} ({data.title}, {data.contents})")
+            work.log(f"untouched: {name} ({data.title}, {data.contents})")
     named = work.site.inventory().nodes[work.node].disks
     wanted = tuple(name for name in named if not any(disk in kept.values() for disk in find_disk(name, there)))
     found = match(wanted, there, layout.devices)
@@ -214,7 +215,7 @@ def check_other_disks(node: str, layout: Layout, there: tuple[nix_disks.Disk, ..
             f"`vgchange -an; mdadm --stop --scan; wipefs --all {shlex.quote(member)}` in the installer.",
         )
     for disk in disks_in_arguments(layout, there):
-        text = f"The layout writes to {disk.path} ({disk.title}), which is none of its disks. Nothing was wiped"
+        text = f"The layout writes to {disk.path} ({disk.title}), which is not one of its disks. Nothing was wiped"
         raise NodeFailedError("disk-order-differs", f"{node}: {text}. Add it to `disko.devices.disk` and to `disks`.")
     check_labels(node, layout, there)
 
@@ -288,7 +289,7 @@ async def _ask(work: NodeWork, disks: list[Disk]) -> None:
         destroying=(WIPE,),
     )
     if answer == STOP:
-        raise NodeLeftError("nothing was wiped, since the answer was stop")
+        raise NodeLeftError("nothing was wiped, because the answer was stop")
 
 
 def _refuse(node: str, problems: tuple[DiskProblem, ...]) -> None:

@@ -74,7 +74,7 @@ def erase_steps(node: str, site: Site) -> tuple[Step, ...]:
         *watch_steps(node),
         Step(
             "check-installer",
-            "Check that the node runs a NixOS installer",
+            "Check that the node is running a NixOS installer",
             f"ssh {node} (installer) cat /etc/os-release",
             CHECK_TIMEOUT,
         ),
@@ -120,7 +120,7 @@ async def with_erased_disks(plan: NodePlan, site: Site, seen: dict[str, tuple[Di
         async with asyncio.timeout(RUNNING_LIMIT):
             there = await read_disks(node, site.hosts().system(node))
     except (CommandError, NodeFailedError, TimeoutError):
-        note = "its disks are read in the installer. If there are more than these, you are asked about them"
+        note = "its disks will be read in the installer. If there are more than these, you will be asked about them"
         asks = about_names([name for name in names if not nix_disks.is_lasting(name)])
         return msgspec.structs.replace(plan, disks=tuple(map(Disk, names)), notes=(*plan.notes, note), asks=asks)
     disks = tuple(_shown(name, nix_disks.find_disk(name, there)) for name in names)
@@ -128,7 +128,7 @@ async def with_erased_disks(plan: NodePlan, site: Site, seen: dict[str, tuple[Di
     if choice.problems:
         return NodePlan(node, skipped=_refusal(node, choice.problems), error="refused")
     notes = [f"you will be asked about {describe(disk)}, which the inventory does not name" for disk in choice.others]
-    notes += [f"{describe(disk)} is not erased, because it {why}" for disk, why in choice.outside if is_disk(disk)]
+    notes += [f"{describe(disk)} will not be erased, because it {why}" for disk, why in choice.outside if is_disk(disk)]
     seen[node] = tuple(_shown(disk.name, (disk,)) for disk in there if is_disk(disk))
     asks = about_names([name for name in names if any(nix_disks.find_disk(name, choice.unsure))])
     if choice.others:
@@ -198,7 +198,7 @@ async def _tasks(work: NodeWork, confirmed: NodeDisks) -> tuple[tuple[Task, ...]
         if await _ask(work, "it also has disks that the inventory does not name", choice.others, keep=True) == ERASE:
             disks += choice.others
         else:
-            left += [(disk, "was kept, because the operator chose so") for disk in choice.others]
+            left += [(disk, "was kept at the operator's request") for disk in choice.others]
     for disk, why in left:
         _record(work, describe(disk), f"not erased: it {why}")
     rest = tuple(f"{describe(disk)}, which {why}" for disk, why in left if is_disk(disk))
@@ -211,7 +211,9 @@ async def _ask(work: NodeWork, why: str, disks: Sequence[nix_disks.Disk], *, kee
     answers = {ERASE: "erase them", **kept, STOP: "erase nothing"}
     answer = await work.ask(f"{work.node}: {why}: {listed}", answers, destroying=(ERASE,))
     if answer == STOP:
-        raise NodeLeftError(f"nothing was erased, since the answer was stop ({why}). The node still runs its installer")
+        raise NodeLeftError(
+            f"nothing was erased, because the answer was stop ({why}). The node is still running its installer"
+        )
     return answer
 
 
@@ -269,7 +271,9 @@ async def _follow(work: NodeWork, cancelled: asyncio.Event, expected: int) -> bo
             if await is_off((work.node,), work.site):
                 raise _unknown(work, "the machine is off") from None
             if time.monotonic() - answered > SILENCE:
-                raise CommandError("ssh-lost", f"{error.message}; the erase may go on, so leave the power on") from None
+                raise CommandError(
+                    "ssh-lost", f"{error.message}; the erase may still be running, so leave the power on"
+                ) from None
             work.progress(f"SSH: {error.message}")
             continue
         answered = time.monotonic()
@@ -292,7 +296,7 @@ async def _follow(work: NodeWork, cancelled: asyncio.Event, expected: int) -> bo
         work.progress(f"{len(audited)} of {len(jobs)} disks finished; {slowest.method or 'starting'}", slowest.percent)
     left = [job for job in jobs if job.state != "erased"]
     if left and stopping and all(job.state == "stopped" for job in left):
-        raise NodeLeftError(f"cancelled with {len(left)} of {len(jobs)} disks erased only in part")
+        raise NodeLeftError(f"cancelled with {len(left)} of {len(jobs)} disks only partly erased")
     if left:
         evidence = tuple(f"{job.title}: {_result(job)}" for job in left)
         text = f"{work.node}: {len(left)} of {len(jobs)} disks could not be erased, so it stays in the inventory"
@@ -316,9 +320,7 @@ def _record(work: NodeWork, disk: str, result: str) -> None:
 def _unknown(work: NodeWork, why: str) -> NodeFailedError:
     """Nobody is asked whether the step was done: that answer would retire a machine whose disks nobody has checked."""
     again = f"To erase them again, run `plasmatui decommission {work.node} --erase`"
-    return NodeFailedError(
-        FINDING, f"{work.node}: it is not known whether its disks are erased, because {why}. {again}"
-    )
+    return NodeFailedError(FINDING, f"{work.node}: it is unknown whether its disks are erased, because {why}. {again}")
 
 
 async def runs_idle_installer(work: NodeWork) -> bool:
@@ -337,6 +339,6 @@ async def runs_idle_installer(work: NodeWork) -> bool:
         check_skipped(work.node, "whether a disk is still being erased", error.message)
         return False
     if running := [job.title for job in jobs if job.state == "running"]:
-        text = f"{work.node} is still erasing {'; '.join(running)}. Run the command again when that has ended"
+        text = f"{work.node} is still erasing {'; '.join(running)}. Run the command again when that has finished"
         raise NodeFailedError("refused", text)
     return True

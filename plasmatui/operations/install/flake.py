@@ -51,7 +51,7 @@ def check_steps(node: str, site: Site) -> tuple[Step, ...]:
         ),
         Step(
             "build",
-            "Check that the installer can be left to build the system"
+            "Check that the installer can build the system"
             if node in site.inventory().nodes and site.inventory().profile_of(node).build == "node"
             else "Build the system and disko's script on this host",
             f"nix build {at}.config.system.build.toplevel {at}.config.system.build.diskoScript",

@@ -114,8 +114,8 @@ class Follower:
         watching = asyncio.create_task(self._end_hold(over), name=f"dialog of {work.node}")
         try:
             answer = await work.ask(
-                f'{work.node}: its installer waits for input at "{title}". Answer it there (plasmatui console '
-                f"{work.node}), and the operation goes on by itself",
+                f'{work.node}: its installer is waiting for input at "{title}". Answer it there (plasmatui console '
+                f"{work.node}), and the operation will continue automatically",
                 {WAIT: "keep waiting", STOP: "give up"},
             )
         finally:

@@ -175,8 +175,8 @@ async def check_hardware(
     if found and not work.history.was_begun("disko"):
         answer = await work.ask(
             f"{work.node}: the new system would not boot: {'; '.join(found)}. Nothing was wiped",
-            {GO_ON: "wipe the disks and install it all the same", **LEAVE},
+            {GO_ON: "wipe the disks and install it anyway", **LEAVE},
             destroying=(GO_ON,),
         )
         if answer == STOP:
-            raise NodeLeftError("nothing was wiped, since the answer was stop")
+            raise NodeLeftError("nothing was wiped, because the answer was stop")

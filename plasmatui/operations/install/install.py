@@ -95,7 +95,7 @@ def overlapped_steps(node: str, site: Site, boot: Iterable[Step]) -> tuple[Step,
     """Return `prepare_steps` for a machine that goes through the steps of its `boot` while its system is built."""
     check, built, secrets = prepare_steps(node, site)
     begin = Step("begin-build", f"Begin to {built.text[0].lower()}{built.text[1:]}", built.command, LOOK_LIMIT)
-    wait = msgspec.structs.replace(built, text="Wait for the build, which has run during the boot", phase=Phase.BUILD)
+    wait = msgspec.structs.replace(built, text="Wait for the build, which started during the boot", phase=Phase.BUILD)
     return (check, secrets, begin, *boot, wait)
 
 
@@ -104,7 +104,7 @@ def install_steps(node: str, site: Site, *, kexec: bool = False) -> tuple[Step, 
     return (
         Step(
             "check-installer",
-            "Check that the node runs a NixOS installer",
+            "Check that the node is running a NixOS installer",
             f"ssh {node} (installer) cat /etc/os-release",
             LOOK_LIMIT,
             proof="it says VARIANT_ID=installer",
@@ -364,5 +364,5 @@ async def _secrets(work: NodeWork, configuration: Configuration, script: str) ->
     except SecretsError as error:
         raise NodeFailedError("secrets", f"{work.node}: {'; '.join(error.problems)}", error.problems) from error
     for entry in source.manifest:
-        work.log(f"takes along {entry}")
+        work.log(f"includes {entry}")
     return source

@@ -62,5 +62,5 @@ async def _amend(work: NodeWork, change: Change) -> None:
         diff = await work.site.amend(change)
     except EditError as error:
         raise NodeFailedError("inventory", f"{work.node}: {error}. Edit the inventory by hand.") from error
-    for line in diff.splitlines() or ["the inventory says so already"]:
+    for line in diff.splitlines() or ["the inventory is already up to date"]:
         work.log(line)

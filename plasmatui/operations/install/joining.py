@@ -142,7 +142,7 @@ async def _start_again(work: NodeWork, groups: tuple[str, ...]) -> None:
     for group in groups:
         state = await ask(host, ("systemctl", "is-active", UNITS[group]), limit=READ_LIMIT)
         if state.out.strip() == b"failed":
-            work.log(f"{UNITS[group]} failed before; it is started again")
+            work.log(f"{UNITS[group]} failed before; restarting it")
             await host.run(("systemctl", "restart", UNITS[group]), limit=READ_LIMIT)
 
 
@@ -213,7 +213,7 @@ async def _led(work: NodeWork, groups: tuple[str, ...], error: NodeFailedError) 
     """
     from plasmatui.cluster.members import read_group
 
-    work.log(f"{error.message}; it is tried again when {' and '.join(groups)} have a leader")
+    work.log(f"{error.message}; it will be retried when {' and '.join(groups)} have a leader")
     try:
         async with asyncio.timeout(JOIN_LIMIT / 2):
             for group in groups:

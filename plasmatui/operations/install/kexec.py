@@ -42,7 +42,7 @@ ASK_LIMIT = 60.0
 KEXEC_LIMIT = 1800.0
 """Seconds to download the image, of about 400 MB, and to start it."""
 
-_LEAVES = "no disk was changed. If the node runs the installer, a reboot brings its old system back"
+_LEAVES = "no disk was changed. If the node is running the installer, a reboot brings its old system back"
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ def kexec_steps(node: str) -> tuple[Step, ...]:
         ),
         Step(
             "kexec",
-            "Replace the running system by the installer, in memory",
+            "Replace the running system with the installer, in memory",
             f"nixos-anywhere --store-paths DISKO TOPLEVEL --phases kexec --target-host {node}",
             KEXEC_LIMIT,
             proof="the installer answers with the host key of the old system",
@@ -93,7 +93,7 @@ async def look_at_running(plan: NodePlan, site: Site, seen: dict[str, RunningSys
     if missing or not disks:
         why = f"its running system has no disk {missing[0]}" if missing else "the inventory names none of its `disks`"
         return NodePlan(plan.node, skipped=f"{plan.node}: {why}", error="disko-device-missing")
-    note = f"runs {running.name or 'Linux'} now. That system is stopped without a drain, and then erased"
+    note = f"is running {running.name or 'Linux'}. That system will be stopped without a drain, and then erased"
     return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, note, *kexec_notes(connection)))
 
 

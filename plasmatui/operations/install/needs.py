@@ -85,7 +85,10 @@ async def _with_needs(
         async with asyncio.timeout_at(end):
             configuration = await read_configuration(nix, system=system)
     except TimeoutError:
-        text = "its configuration was not evaluated in time for this plan. It is checked before the machine is touched"
+        text = (
+            "its configuration was not evaluated in time for this plan. It will be checked before the machine is "
+            "touched"
+        )
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
     except (CommandError, NodeFailedError) as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
@@ -103,10 +106,11 @@ async def _with_needs(
         return NodePlan(plan.node, skipped=error.message, error=error.id)
     if configuration is not None and configuration.disk_keys():
         text = (
-            "the first boot asks for the disk's passphrase on the console, unless the system unlocks the disk by itself"
+            "the first boot will ask for the disk's passphrase on the console, unless the system unlocks the disk by "
+            "itself"
         )
         if initrd.HOST_KEY_PATH in configuration.places.initrd_host_keys:
-            text = f"its disk is encrypted; the engine unlocks it over SSH, on port {initrd.PORT} of its initrd"
+            text = f"its disk is encrypted; the engine will unlock it over SSH, on port {initrd.PORT} of its initrd"
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
     return await _with_layout(plan, site, configuration)
 
@@ -129,9 +133,12 @@ async def _with_data_disks(plan: NodePlan, layout: Layout, site: Site, running: 
     notes += [f"it will ask, because {doubt_about(each)}" for each in formatted if not each.is_blank]
     if untouched:
         named = ", ".join(f"{device} ({kept[device]})" for device in untouched)
-        text = f"these disks are kept: {named}. Their contents are compared with the layout before anything is wiped"
+        text = (
+            f"these disks will be kept: {named}. Their contents will be compared with the layout before anything is "
+            "wiped"
+        )
         if not all(find_disk(device, there) for device in untouched):
-            text += ". One that is blank is formatted. If that is in doubt, the operation asks"
+            text += ". Blank ones will be formatted. If in doubt, the operation will ask"
         notes.append(text)
     asks = "; and ".join(f"for a confirmation, because {doubt_about(each)}" for each in formatted if not each.is_blank)
     disks = tuple(disk for disk in plan.disks if disk.name not in kept and disk.path not in kept)

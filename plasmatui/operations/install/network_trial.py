@@ -72,7 +72,7 @@ class Outcome(msgspec.Struct, frozen=True):
     @property
     def warning(self) -> str:
         if self.is_overruled:
-            return "Its network failed the trial, and a person chose to install it all the same."
+            return "Its network failed the trial, and the operator chose to install it anyway."
         if self.untried:
             return f"Its network was not tried before the wipe, because {self.untried}."
         if self.silent_resolvers:
@@ -124,7 +124,7 @@ class Trial:
         if state is TrialState.ABORTED:
             return Outcome(untried="systemd-networkd did not start with its files", is_aborted=True)
         if state is TrialState.NONE:  # the old system has the installer's host key, so it may be what answers now
-            text = "The trial of the new network has not begun, or the machine has restarted during it."
+            text = "The trial of the new network did not start, or the machine restarted during it."
             raise NodeFailedError(
                 "install-failed", f"{self.host.node}: {text} Nothing was wiped. Run the command again."
             )
@@ -196,7 +196,7 @@ async def try_network(work: NodeWork, configuration: Configuration) -> None:
         if work.history.was_done(STEP.id):
             work.done_before(STEP.id)
         else:
-            work.skip(STEP.id, "the wipe has begun already")
+            work.skip(STEP.id, "the wipe has already started")
         return
     trial = Trial(installer(work), work.progress)
 

@@ -115,7 +115,7 @@ class Nix:
         if not early and (built := await asyncio.to_thread(self._still_built, named)):
             return built, found.options
         link = await asyncio.to_thread(self._link)
-        self.listener.progress("waits for other builds")
+        self.listener.progress("waiting for other builds")
         async with self._after(self.site.building):
             if early:
                 argv = derivations.realise_argv(self._program(), self._location(), found.derivations, link)

@@ -151,7 +151,9 @@ def with_disks(plan: NodePlan, disks: tuple[Disk, ...], site: Site) -> NodePlan:
         return NodePlan(
             plan.node, skipped=f"{plan.node}: the inventory names no disk for it. Add `disks: [...]` to the node."
         )
-    note = "model, size and serial are read in the installer, and compared with the layout, before anything is wiped"
+    note = (
+        "model, size and serial will be read in the installer, and compared with the layout, before anything is wiped"
+    )
     notes = () if site.inventory().installer_of(plan.node) else (note,)
     return NodePlan(plan.node, plan.steps, "", (*plan.notes, *notes), disks)
 

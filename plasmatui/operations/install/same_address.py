@@ -80,9 +80,9 @@ def plan_notes(node: str, configuration: Configuration, connection: Connection) 
         NodeFailedError: "install-unreachable".
     """
     if reason := why_not_tried(configuration, connection):
-        notes = [f"its new network is not tried before the wipe, because {reason}"]
+        notes = [f"its new network will not be tested before the wipe, because {reason}"]
     else:
-        notes = ["its new network is tried in the installer before the wipe, unless that lacks systemd-networkd"]
+        notes = ["its new network will be tested in the installer before the wipe, unless that lacks systemd-networkd"]
     for obstacle in _checked_obstacles(node, configuration, connection, has_trial=True):
         verb = "would" if obstacle.is_certain else "may"
         notes.append(f"the new system {verb} be unreachable: {obstacle.text}")
@@ -146,11 +146,11 @@ async def confirm_wipe(work: NodeWork, risk: str) -> None:
     """Ask a person whether to install in spite of a risk. Raises `NodeLeftError` if they decline."""
     answer = await work.ask(
         f"{work.node}: {risk}. Nothing was wiped",
-        {GO_ON: "wipe the disks and install it all the same", **LEAVE},
+        {GO_ON: "wipe the disks and install it anyway", **LEAVE},
         destroying=(GO_ON,),
     )
     if answer == STOP:
-        raise NodeLeftError("nothing was wiped, since the answer was stop")
+        raise NodeLeftError("nothing was wiped, because the answer was stop")
 
 
 def check_untried(node: str, configuration: Configuration, connection: Connection) -> None:
@@ -167,7 +167,7 @@ def why_not_tried(configuration: Configuration, connection: Connection) -> str:
     if configuration.access is None:
         return "its configuration does not show that network"
     if connection.network is None:
-        return "its present network cannot be read"
+        return "its current network cannot be read"
     return reachability.why_not_triable(configuration.access, connection.network)
 
 
@@ -182,7 +182,7 @@ def _checked_obstacles(
             UNREACHABLE,
             f"{node}: The new system could be unreachable: {'; '.join(each.text for each in unsettled)}. Nothing was "
             "wiped. Correct its `interfaces` or the flake. To move the node to another network, install it with the "
-            "one that works now, and then run an update, which rolls back by itself.",
+            "one that works now, and then run an update, which rolls back automatically.",
         )
     return obstacles
 
@@ -193,7 +193,7 @@ def _obstacles(configuration: Configuration, connection: Connection) -> Iterator
     if configuration.access is None:
         return
     if connection.network is None:
-        yield Obstacle(f"its present network cannot be read ({connection.problem})", is_certain=False)
+        yield Obstacle(f"its current network cannot be read ({connection.problem})", is_certain=False)
     else:
         for obstacle in reachability.obstacles(configuration.access, connection.network, connection.user):
             yield replace(obstacle, is_certain=False) if connection.is_by_name else obstacle

@@ -34,7 +34,7 @@ def system_steps(node: str, site: Site) -> tuple[Step, ...]:
         ),
         Step(
             "check-system",
-            "Check that it runs the system that was built",
+            "Check that it is running the system that was built",
             f"ssh {node} readlink -f /run/current-system",
             ASK_LIMIT,
         ),
@@ -65,10 +65,10 @@ async def _check(work: NodeWork, toplevel: str) -> None:
         raise NodeFailedError(error.id, error.message) from error
     found = ran.out.decode(errors="replace").strip()
     if found != toplevel:
-        work.site.boots.stage(work.node, Stage.DISK_BOOT, "failed", "Another system than the installed one has booted.")
+        work.site.boots.stage(work.node, Stage.DISK_BOOT, "failed", "A system other than the installed one has booted.")
         raise NodeFailedError(
             "generation-drift",
-            f"{work.node} runs a different system from the one that was installed",
+            f"{work.node} is running a different system from the one that was installed",
             (f"{found} instead of {toplevel}",),
             FINDINGS[OTHER_SYSTEM].remedy.replace("NODE", work.node),
         )

@@ -57,7 +57,7 @@ REPORT_WAIT: Final = 300.0
 _HOST_KEY: Final = re.compile(r"(?:ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp\d{3}) [A-Za-z0-9+/]+=*")
 _DOING: Final = {
     Phase.RELEASED: "the node has not fetched its boot script yet",
-    Phase.BOOTED: "the installer starts",
+    Phase.BOOTED: "the installer is starting",
     Phase.FETCHED: "the installer has its answers",
 }
 _GOES_ON: Final = (
@@ -80,7 +80,11 @@ def check_steps(installer: Installer) -> tuple[Step, ...]:
     """Return the step that fills the answers."""
     return (
         Step(
-            "check-answers", "Fill the answer files", " ".join(installer.answers), CHECK_LIMIT, phase=StepPhase.PREPARE
+            "check-answers",
+            "Fill in the answer files",
+            " ".join(installer.answers),
+            CHECK_LIMIT,
+            phase=StepPhase.PREPARE,
         ),
     )
 
@@ -122,7 +126,8 @@ async def with_answers(plan: NodePlan, site: Site) -> NodePlan:
     except NodeFailedError as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
     note = (
-        "its installer wipes the disks in its answer file as soon as it starts. plasmatui cannot check the disks first"
+        "its installer will wipe the disks in its answer file as soon as it starts. plasmatui cannot check the disks "
+        "first"
     )
     if answers.unnamed_disks:
         note = f"its answer file does not name {', '.join(answers.unnamed_disks)}, so the installer may wipe ANY disk"

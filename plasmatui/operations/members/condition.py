@@ -48,8 +48,8 @@ LOOK_LIMIT = 20.0
 """Seconds for one query to the node."""
 
 _INSTEAD_OF_SSH = {
-    Installer.SEEN: "it runs the installer",
-    Installer.OF_HOSTER: "it shows another host key, as the hoster's rescue system would",
+    Installer.SEEN: "it is running the installer",
+    Installer.OF_HOSTER: "it shows a different host key, as the provider's rescue system would",
 }
 
 
@@ -126,17 +126,17 @@ class Condition:
         if self.boot:
             found.append(f"boot: {self.boot}")
         if self.evidence.waits_for_passphrase:
-            found.append("disk: it waits for its passphrase")
+            found.append("disk: it is waiting for its passphrase")
         found.append(f"SSH: {self.ssh or 'answers'}")
         if self.units:
-            found.append(f"units that do not run: {', '.join(self.units)}")
+            found.append(f"units that are not running: {', '.join(self.units)}")
         if self.evidence.default_is_broken:
             found.append("default generation: it does not boot")
         if self.down_voters:
             found.append(f"voters that are down: {fold(self.down_voters)}")
         found += self.faults
         found += self.ill or ("services: all that can be queried are healthy",)
-        found += self.missed or ("raft groups: nothing against it",)
+        found += self.missed or ("raft groups: no problems",)
         return tuple(found)
 
 
@@ -282,7 +282,7 @@ def why_boot_stopped(node: str, site: Site) -> str:
         return ""
     if restarts_after_crash(site.state(node), time.time()):
         return ""
-    cause = boot.findings[0].cause if boot.findings else "nothing says why"
+    cause = boot.findings[0].cause if boot.findings else "cause unknown"
     return f"stopped after {boot.reached or 'the beginning'}: {cause}"
 
 
@@ -301,7 +301,7 @@ def _missed(groups: Sequence[GroupState], node: str, votes: Collection[str]) -> 
     for group in groups:
         member = next((each for each in group.members if each.node == node), None)
         if member is None and group.name in votes:
-            found.append(f"{group.name}: it is no member" if group.leader else f"{group.name}: it has no leader")
+            found.append(f"{group.name}: it is not a member" if group.leader else f"{group.name}: it has no leader")
         elif member is not None and not member.healthy:
             found.append(f"{group.name}: {member.condition}")
     return tuple(found)

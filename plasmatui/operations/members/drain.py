@@ -104,7 +104,7 @@ def _steps_to_undrain(order: UndrainOrder, node: str, site: Site) -> tuple[Step,
     is_asked = node in order.off or any(step.effect is Effect.STARTS_SERVICE for step in found)
     if is_asked or not site.state(node).holds_system:
         return found
-    return (Step("see-running", "Check that its system runs", f"ssh {node} true", SILENCE + LOOK_LIMIT), *found)
+    return (Step("see-running", "Check that its system is running", f"ssh {node} true", SILENCE + LOOK_LIMIT), *found)
 
 
 def _service_step(step: ServiceStep, node: str, verb: str, effect: Effect, phase: Phase) -> Step:
@@ -139,7 +139,7 @@ async def look(order: DrainOrder, plans: tuple[NodePlan, ...], site: Site) -> tu
     def needed(plan: NodePlan) -> NodePlan:
         node = plan.node
         if node in off:
-            notes = (*plan.notes, f"{node} is off, so nothing is moved or stopped")
+            notes = (*plan.notes, f"{node} is off, so nothing will be moved or stopped")
             return msgspec.structs.replace(plan, steps=steps(order, node, site), notes=notes)
         if node not in stopped:
             return previewed[node]
@@ -168,7 +168,7 @@ async def _previewed(
     vms = await site.workloads.placements([node for node in nodes if node not in stopped], frozenset(nodes))
     emptied = frozenset(node for node in stopped if _seen_empty(node, facts[node], site))
     return tuple(
-        msgspec.structs.replace(plan, notes=(*plan.notes, f"{plan.node} is drained already"))
+        msgspec.structs.replace(plan, notes=(*plan.notes, f"{plan.node} is already drained"))
         if plan.node in emptied
         else with_drain(plan, vms.get(plan.node), facts[plan.node])
         for plan in plans
@@ -205,7 +205,7 @@ async def _drain_while_off(work: NodeWork) -> None:
     node = work.node
     if not await work.look("see-off", lambda: is_off((node,), work.site)):
         raise NodeFailedError(
-            "refused", f"{node} was switched on since the plan was made. Run `plasmatui drain {node}` again."
+            "refused", f"{node} has been powered on since the plan was made. Run `plasmatui drain {node}` again."
         )
     await empty(work, work.peers, off=True)
     work.tell(LifecycleChanged(Lifecycle.DRAINED, (CORDONED,)))
@@ -263,7 +263,7 @@ async def _require_running(work: NodeWork) -> None:
     node = work.node
     signs = await wait_for_life(work, 0.0, SILENCE if is_booting(node, work.site) else LOOK_LIMIT)
     if signs.life in (Life.SILENT, Life.DEAD):
-        text = f"{node} does not answer, so it stays out of service."
+        text = f"{node} is not responding, so it stays out of service."
         raise NodeFailedError("ssh-lost", text, (signs.text,))
 
 
@@ -303,7 +303,7 @@ async def move_leader(work: NodeWork, service: str) -> None:
 
     clients = work.site.cluster()
     if heir := await changes.move_leader(clients, await read_group(clients, service), work.node):
-        work.log(f"{service}: {heir} leads now")
+        work.log(f"{service}: {heir} is now the leader")
 
 
 async def _start(work: NodeWork, step: ServiceStep) -> None:

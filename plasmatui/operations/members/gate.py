@@ -67,7 +67,7 @@ QUERY_TIMEOUT: Final = 60.0
 CHECK_TIMEOUT: Final = 60.0
 
 _UNFINISHED_BOOT: Final = Problem(
-    "activation-failed", "its boot has not finished (`systemctl list-jobs` shows what it waits for)", part="boot"
+    "activation-failed", "its boot has not finished (`systemctl list-jobs` shows what it is waiting for)", part="boot"
 )
 
 Judge = Callable[[Sample, NodeHealth], list[Problem]]
@@ -89,7 +89,7 @@ def gate_step(id_: str, site: Site, settle: int, soak: int, *, case: Case | None
     stays = f". A canary must stay healthy for {soak} s" if soak else ""
     return Step(
         id_,
-        f"Check its health: boot finished, services run, no unit crashes{stays}",
+        f"Check its health: boot finished, services running, no unit crashing{stays}",
         "; ".join(("systemctl is-system-running; GET /health of each", *members_calls(site.inventory()))),
         BOOT_TIMEOUT + settle + max(soak, SOAK) + 2 * QUERY_TIMEOUT + CHECK_TIMEOUT,
         precondition=case or "",
@@ -338,7 +338,7 @@ async def _own_check(work: NodeWork) -> str:
     with withheld("policy.check"):
         ran = await system(work).run(("sh", "-c", check), limit=CHECK_TIMEOUT)
     output = (ran.err.strip() or ran.out.strip()).decode(errors="replace").splitlines()
-    text = f"the check `{check}` ended with code {ran.status}{f': {output[-1]}' if output else ''}"
+    text = f"the check `{check}` exited with code {ran.status}{f': {output[-1]}' if output else ''}"
     return clean_line(text, 300) if ran.status != 0 else await healthy(work)
 
 

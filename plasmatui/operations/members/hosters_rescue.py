@@ -68,7 +68,7 @@ def steps(node: str) -> tuple[Step, ...]:
     return (
         Step(
             "trust-rescue",
-            "Ask you whether the other host key is that of the hoster's rescue system",
+            "Ask you whether the other host key is that of the provider's rescue system",
             f"ssh-keyscan {node}",
             TIMEOUT,
             phase=Phase.BOOT,
@@ -108,16 +108,18 @@ async def reboot(work: NodeWork) -> None:
 async def _trust(work: NodeWork) -> str:
     fingerprint = await _foreign_key(work.node, work.site)
     if fingerprint is None:
-        raise NodeFailedError("refused", f"{work.node} shows its own host key again, so it runs no rescue system")
+        raise NodeFailedError(
+            "refused", f"{work.node} shows its own host key again, so it is not running a rescue system"
+        )
     text = (
         f"{work.node} shows the host key {fingerprint}, which is not that of its system. Compare it with the key of "
-        "the rescue system in the hoster's panel, and set the next boot to the disk there"
+        "the rescue system in the provider's panel, and set the next boot to the disk there"
     )
     if work.unattended:
         raise NodeFailedError("refused", f"{text}. Then run `plasmatui recover {work.node}` without --yes")
     answers = {TRUST: "log in to that rescue system, for this operation", **LEAVE}
     if await work.ask(text, answers, undisturbed=True) == STOP:
-        raise NodeLeftError("stopped, because a person rejected its host key")
+        raise NodeLeftError("stopped, because the operator rejected its host key")
     return fingerprint
 
 

@@ -75,7 +75,7 @@ SOAK: Final = 15
 MAX_ATTEMPTS: Final = 3
 """Generations that one operation tries. Each costs two self-tests."""
 
-BY_HAND: Final = "A person can choose a generation in the boot menu on its console, or repair its system in a rescue."
+BY_HAND: Final = "You can choose a generation in the boot menu on its console, or repair its system in a rescue."
 
 _INSTALLER: Final = installer_device(None, "")
 
@@ -145,8 +145,8 @@ def outlook(node: str, site: Site) -> str:
         name = f"generation {booted[-1].number}" if booted[-1].number else "the generation"
         first = f"The first is {name}, which is known to boot and is {units.age(time.time() - booted[-1].created)} old"
     return (
-        f"the installer selects its last good generation for one boot, and up to {MAX_ATTEMPTS} in all. {first}. One "
-        "that is healthy is kept. Nothing is formatted"
+        f"the installer will select its last good generation for one boot, and try up to {MAX_ATTEMPTS} in all. "
+        f"{first}. A healthy one will be kept. Nothing will be formatted"
     )
 
 
@@ -162,7 +162,7 @@ def why_impossible(node: str, site: Site) -> str:
     """Return why the inventory gives the node no way into our installer, or ""."""
     inventory = site.inventory()
     if inventory.installer_of(node) is not None:
-        return "its profile installs another system than NixOS"  # its network boot would wipe it
+        return "its profile installs a system other than NixOS"  # its network boot would wipe it
     if hosters_rescue.applies_to(node, site):
         return ""
     if node not in inventory.bmcs and node not in inventory.power:
@@ -197,14 +197,17 @@ async def netboot_doubt(site: Site) -> str:
 
 def _steps_to_installer(node: str, site: Site) -> tuple[Step, ...]:
     if hosters_rescue.applies_to(node, site):
-        first = Step(FIRST_STEP, "Go on from the hoster's rescue system", "-", 2 * LIMIT, phase=Phase.BOOT)
+        first = Step(FIRST_STEP, "Continue from the provider's rescue system", "-", 2 * LIMIT, phase=Phase.BOOT)
         return (first, *hosters_rescue.steps(node))
     boot = (*power_steps(_INSTALLER, node, site), *watch_steps(node))
     return (
         Step(FIRST_STEP, "Check that it can boot the installer", "the boot servers", 2 * LIMIT, phase=Phase.BOOT),
         *(msgspec.structs.replace(step, id=READ_OVERRIDE) if step.id == "read-boot" else step for step in boot),
         Step(
-            "check-installer", "Check that it runs the installer", f"ssh {node} (installer) cat /etc/os-release", LIMIT
+            "check-installer",
+            "Check that it is running the installer",
+            f"ssh {node} (installer) cat /etc/os-release",
+            LIMIT,
         ),
     )
 
@@ -359,7 +362,7 @@ def outcome(work: NodeWork) -> str:
     if choice is None:
         return ""
     booted = work.recall("check-good", Booted)
-    sentences = [f"It runs {choice}, which is now its default."]
+    sentences = [f"It is running {choice}, which is now its default."]
     if booted is not None and booted.is_missing:
         sentences.append("The system profile did not have it, so it was added as the newest generation.")
     sentences.append(work.record.message)
@@ -379,7 +382,7 @@ def _position(work: NodeWork, *, may_boot: bool) -> str:
         return work.history.last(step) is not None
 
     if has_reached("judge-good"):
-        return f"It has booted {choice} for this once. Its default still does not boot."
+        return f"It has booted {choice} just this once. Its default still does not boot."
     if has_reached("check-good"):
         return "Its default is unchanged, and still does not boot."
     if has_reached("boot-good") and may_boot:
@@ -526,7 +529,7 @@ async def _check(work: NodeWork, choice: Choice) -> Booted:
     else:
         is_chosen = entry is not None and (entry.profile, entry.number) == (choice.profile, choice.number)
     if not is_chosen:
-        raise NodeFailedError(NO_HELP, f"{work.node} is up, but runs {entry or facts.base} instead of {choice}")
+        raise NodeFailedError(NO_HELP, f"{work.node} is up, but is running {entry or facts.base} instead of {choice}")
     # An engine on another host may have set the mark, or an earlier version.
     if entry is not None and entry.mark in (Mark.REJECTED, Mark.UNTRIED):
         raise NodeFailedError(NO_HELP, f"{work.node} is up with {choice}, but that has failed in an earlier update")

@@ -68,7 +68,7 @@ async def _leave(work: NodeWork, name: str) -> None:
         listed = [member for member in group.members if member.node == work.node]
         member = min(listed, key=lambda each: each.healthy, default=None)  # first one that was never removed
         if group.readable and member is None:
-            work.log(f"{name}: {work.node} is no member")
+            work.log(f"{name}: {work.node} is not a member")
             return
         if member is not None:
             await work.judge()

@@ -37,7 +37,7 @@ def why_not_join(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, str] | 
     for group in groups:
         member = group.member(node)
         if member is not None:
-            text = f"{node}: {group.name} has a member {member.id} already ({member.condition})"
+            text = f"{node}: {group.name} already has a member {member.id} ({member.condition})"
             return "refused", f"{text}. To reinstall a member, use `plasmatui reprovision` or `plasmatui replace`."
     for group in groups:
         if not group.readable or not group.leader:
@@ -103,15 +103,15 @@ async def see_out(work: NodeWork) -> None:
         work.progress(why)
     for group in groups:
         member = group.member(node)
-        work.log(f"{group.name}: {node} is {'no member' if member is None else member.condition}")
+        work.log(f"{group.name}: {node} is {'not a member' if member is None else member.condition}")
     alive = alive_in(groups, node)
     if not alive:
         return
     answer = await work.ask(
-        f"{node} is a healthy member of {' and '.join(alive)}, and may still do work. `plasmatui reprovision` would "
+        f"{node} is a healthy member of {' and '.join(alive)}, and may still be in use. `plasmatui reprovision` would "
         "drain it first",
-        {REPLACE: "switch it off and replace it anyway", **LEAVE},
+        {REPLACE: "power it off and replace it anyway", **LEAVE},
         destroying=(REPLACE,),
     )
     if answer == STOP:
-        raise NodeLeftError("left as it was, since the answer was stop")
+        raise NodeLeftError("left unchanged, because the answer was stop")

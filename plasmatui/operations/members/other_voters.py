@@ -25,7 +25,7 @@ async def wait_for_voters(work: NodeWork) -> None:
             booting = await _booting_voters(work)
             if not booting:
                 return
-            work.progress(f"its raft group has no majority yet, so it waits for {fold(booting)}")
+            work.progress(f"its raft group has no majority yet, so it is waiting for {fold(booting)}")
 
 
 async def _booting_voters(work: NodeWork) -> list[str]:

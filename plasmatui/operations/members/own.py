@@ -41,7 +41,7 @@ def installed_steps(node: str, site: Site) -> tuple[Step, ...]:
 def _step(id_: str, text: str, own: OwnCommand, node: str, site: Site, *, disruptive: bool) -> Step:
     command = clean_line(shlex.join(words_for(own, node, site.inventory())))
     effect = Effect.INTERRUPTS if disruptive else Effect.HARMLESS
-    proof = "it ends with status 0"
+    proof = "it exits with status 0"
     return Step(id_, text, command, own.limit, proof=proof, delayed=disruptive, effect=effect, phase=Phase.RUN)
 
 
@@ -132,7 +132,7 @@ class OwnJob:
         if code != 0:
             last = _last(self._job.tail())
             output = f": {last[-1]}" if last else ""
-            ended = f"ended with status {code}" if code is not None else "ended with an unknown status"
+            ended = f"exited with status {code}" if code is not None else "exited with an unknown status"
             text = f"{self._work.node}: {self._words[0]} {ended}{proxy_hint()}{output}"
             raise NodeFailedError(self._failure, text, last)
 

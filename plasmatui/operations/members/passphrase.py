@@ -23,7 +23,7 @@ DISK_LOCKED: Final = "disk-locked"
 GO_ON, NO_PROMPT = "continue", "failed"
 
 _UNSEEN: Final = (
-    "does not answer, and may be waiting for the passphrase of its disk (its console shows nothing from the initrd)"
+    "is not responding, and may be waiting for the passphrase of its disk (its console shows nothing from the initrd)"
 )
 
 PROMPT_GRACE: Final = 30.0
@@ -155,9 +155,9 @@ class _Wait:
         """Return in words that the node asks for its passphrase, or "" if nothing shows that."""
         boot = self._work.site.boots.current(self._work.node)
         if boot is not None and boot.passphrase_prompt and self._down.is_set():
-            return f'waits for the passphrase of its disk ("{boot.passphrase_prompt}")'
+            return f'is waiting for the passphrase of its disk ("{boot.passphrase_prompt}")'
         typed = self._prompted.is_set()  # the console has shown the prompt, and that the boot went on
-        return "waits for the passphrase of its disk" if self._unlocker.rejected and not typed else ""
+        return "is waiting for the passphrase of its disk" if self._unlocker.rejected and not typed else ""
 
     def _is_locked(self) -> bool:
         """Whether the node asks for its passphrase. Raises `_NeedsPersonError` if nothing else will answer."""
@@ -172,7 +172,7 @@ class _Wait:
         tries = can_unlock(work.site.inventory(), work.node) and not self._unlocker.rejected
         if self._now() - self._prompted_at >= (UNLOCK_GRACE if tries else PROMPT_GRACE):
             raise _NeedsPersonError(seen)
-        work.progress("unlocking its disk" if tries else "it waits for the passphrase of its disk")
+        work.progress("unlocking its disk" if tries else "it is waiting for the passphrase of its disk")
         return True
 
     def _may_be_locked(self, error: CommandError) -> bool:
@@ -197,8 +197,8 @@ class _Wait:
         failures = "".join(f" Unlocking failed: {reason}." for reason in self._unlocker.failures.values())
         failed = {NO_PROMPT: "say that its screen shows a failed boot"} if doubt else {}
         question = (
-            f"{node} {seen}.{failures} Type the passphrase on its console: plasmatui console {node}. "
-            "The operation then continues by itself, and the power is left alone"
+            f"{node} {seen}.{failures} Type the passphrase on its console: plasmatui console {node}. The operation "
+            "will then continue automatically, without touching the power"
         )
         work.update(patient_until=time.time() + patience)
         async with in_background(self._release(), f"watch the prompt of {node}"):
@@ -208,7 +208,7 @@ class _Wait:
         if self._answers:
             return
         if answer == STOP:
-            raise NodeFailedError(DISK_LOCKED, f"{node} {seen}. It was left as it is.{failures}")
+            raise NodeFailedError(DISK_LOCKED, f"{node} {seen}. It was left unchanged.{failures}")
         if answer == NO_PROMPT and doubt:
             raise doubt
 

@@ -86,10 +86,10 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
     start_units = (
         Step(
             "restart-units",
-            "Start the units that do not run",
+            "Start the units that are not running",
             f"{ssh}systemctl restart UNITS (those that do not run)",
             RESTART_LIMIT,
-            precondition="SSH answers, and some units do not run",
+            precondition="SSH answers, and some units are not running",
             effect=Effect.STARTS_SERVICE,
             phase=Phase.RUN,
             repeatable=True,
@@ -102,7 +102,7 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
     power_on = (
         Step(
             "power-on",
-            "Switch it on",
+            "Power it on",
             on,
             ASK_LIMIT,
             precondition="it is off",
@@ -114,10 +114,10 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
     )
     unlock = Step(
         "see-unlock",
-        "Open its encrypted disk, wait until it is up, and check its health",
+        "Unlock its encrypted disk, wait until it is up, and check its health",
         "SSH into its initrd, or hooks.unlock",
         BACK_LIMIT + SETTLE + DIAGNOSE_LIMIT,
-        precondition="it waits for the passphrase",
+        precondition="it is waiting for the passphrase",
     )
     by_bmc = ", or else by the power button. Cut the power only if the node is dead" if cycle else ""
     own = (
@@ -127,18 +127,19 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
         *start_units,
         Step(
             "wait-silence",
-            f"Wait until it has been silent for {SILENCE / 60:.0f} minutes, unless its console shows that it is dead",
+            f"Wait until it has been unreachable for {SILENCE / 60:.0f} minutes, unless its console shows that it is "
+            "dead",
             f"{ssh}true",
             SILENCE + DIAGNOSE_LIMIT,
-            precondition="nothing of it answers",
+            precondition="it is not responding at all",
             phase=Phase.REBOOT,
         ),
         Step(
             "wait-others",
-            "Wait until no other running node is being rebooted, and go on only if that has helped them",
+            "Wait until no other running node is being rebooted, and continue only if rebooting helped the others",
             "-",
             TURN_LIMIT,
-            precondition="its system runs",
+            precondition="its system is running",
             effect=Effect.QUEUES,
         ),
         *out_steps(_METHOD, node, site),
@@ -213,7 +214,7 @@ async def _look(order: RecoverOrder, plan: NodePlan, site: Site) -> NodePlan:
     if now.cause is None:
         text = f"{node}: it is healthy, so there is nothing to recover."
         if faults := (*now.faults, *now.unit_faults, *now.ill):
-            text = f"{node}: its system and services run. {_beyond_restarts(faults)}"
+            text = f"{node}: its system and services are running. {_beyond_restarts(faults)}"
         return NodePlan(node, skipped=" ".join((text, *_left_out(node, site))))
     repairs = [each for each in now.repairs if order.reboots or each is Repair.RESTART]
     for line in (*now.lines(), *_outlook(node, now, repairs)):
@@ -230,7 +231,7 @@ def _outlook(node: str, now: Condition, repairs: list[Repair]) -> tuple[str, ...
     if not repairs:
         return (f"nothing can be done: {_by_hand(node, now)}",)
     first = f"suggested: {_describe(repairs[0], now)}"
-    return (first, f"if nothing less helps: {_describe(repairs[-1], now)}") if repairs[1:] else (first,)
+    return (first, f"as a last resort: {_describe(repairs[-1], now)}") if repairs[1:] else (first,)
 
 
 def _seems_blank(node: str, site: Site, now: Condition) -> bool:
@@ -253,11 +254,11 @@ def _is_out_on_purpose(node: str, site: Site) -> bool:
 
 async def _about_last_good(node: str, site: Site) -> str:
     if hosters_rescue.applies_to(node, site):
-        return f"{node}: if its system does not boot, start the hoster's rescue system, and run `recover` again"
+        return f"{node}: if its system does not boot, start the provider's rescue system, and run `recover` again"
     if why := await last_good.netboot_obstacle(node, site):
         return f"{node}: if its system does not boot, no other generation can be tried: {why}"
     if doubt := await last_good.netboot_doubt(site):
-        return f"{node}: if its system does not boot, you are asked before it boots from the network. {doubt}"
+        return f"{node}: if its system does not boot, you will be asked before it boots from the network. {doubt}"
     return f"{node}: if its system does not boot, {last_good.outlook(node, site)}"
 
 
@@ -280,11 +281,11 @@ def _left_out(node: str, site: Site) -> tuple[str, ...]:
 def _describe(repair: Repair, now: Condition) -> str:
     """Return the action that `recover` takes."""
     if now.cause is Cause.BROKEN_DEFAULT:
-        return "making the generation that it runs its default"
+        return "making the running generation its default"
     if now.cause is Cause.HOSTERS_RESCUE:
         return "a boot of its last good generation, once you have confirmed the host key of the rescue system"
     return {
-        Repair.POWER_ON: "switching it on",
+        Repair.POWER_ON: "powering it on",
         Repair.UNLOCK: "entering its disk's passphrase, from the secrets or on its console",
         Repair.RESTART: "starting its units",
         Repair.REBOOT: "a drain and a reboot" if now.accepts_login else "a boot",
@@ -300,7 +301,7 @@ def _by_hand(node: str, now: Condition) -> str:
     treatment = TREATMENTS[now.cause]
     fact = treatment.fact
     if now.cause is Cause.UNIT and now.units:
-        fact = f"Units that do not run: {', '.join(now.units)}."
+        fact = f"Units that are not running: {', '.join(now.units)}."
     return f"{fact} {treatment.by_hand}".replace("NODE", node).rstrip(". ")
 
 
@@ -338,7 +339,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
         return
     reason = _why_not_recovered(work, order, now, _next_repair(now, tried, was_down=was_down))
     if was_down and now.accepts_login and not now.serves:
-        text = f"{work.node} runs its system again after {done or 'the check'}, and is not restarted further. {reason}"
+        text = f"{work.node} is up again after {done or 'the check'}, and will not be restarted again. {reason}"
     else:
         text = f"{work.node} is still unhealthy after {done or 'the check'}. {reason}"
     raise NodeFailedError("not-recovered", text, now.lines())
@@ -368,7 +369,7 @@ def _why_not_recovered(work: NodeWork, order: RecoverOrder, now: Condition, untr
 def _succeed(work: NodeWork, now: Condition, done: str) -> None:
     state = "well"
     remarks = [last_good.outcome(work), *_left_out(work.node, work.site)]
-    failed_units = (f"units that do not run: {', '.join(now.units)}",) if now.units else ()
+    failed_units = (f"units that are not running: {', '.join(now.units)}",) if now.units else ()
     if faults := (*now.faults, *failed_units, *now.ill):
         state = "running"
         remarks.append(_beyond_restarts(faults))
@@ -492,7 +493,7 @@ async def _alone(work: NodeWork, *, is_resumed: bool) -> AsyncIterator[None]:
         await work.look("wait-others", lambda: turn.enter_async_context(shared.lock))
         if shared.stopped_by and not is_resumed:
             text = f"{work.node} was not rebooted, because that has not helped {shared.stopped_by}"
-            raise NodeFailedError("not-recovered", f"{text}. Look for a cause that they share.")
+            raise NodeFailedError("not-recovered", f"{text}. Look for a common cause.")
         yield
 
 
@@ -519,11 +520,11 @@ async def _wait_out_silence(work: NodeWork) -> Signs:
             has_given_sign = signs.life is Life.SILENT and work.site.monitoring.quiet_for(work.node) < SILENCE
             if not has_given_sign or waits >= QUIET_WAITS:
                 return signs
-            work.amend(StepResult.SKIPPED, "it has given a sign meanwhile, so it gets its whole time again")
+            work.amend(StepResult.SKIPPED, "it showed a sign of life, so the wait starts over")
             continue
         if await is_off((work.node,), work.site):
             text = (
-                f"{work.node} was switched off by another operation, so it stays off. To switch it on, run `plasmatui "
+                f"{work.node} was powered off by another operation, so it stays off. To power it on, run `plasmatui "
                 f"power on {work.node}`."
             )
             raise NodeFailedError("not-recovered", text)

@@ -33,8 +33,8 @@ TURN_LIMIT = 7 * 86400.0
 WINDOW_PACE = 5.0
 """Seconds between two checks whether a maintenance window is open."""
 
-HANDOVER = "the API cannot transfer leadership, so a new leader is elected when the node restarts"
-HANDED_OVER = "it hands the leadership over first"
+HANDOVER = "the API cannot transfer leadership, so a new leader will be elected when the node restarts"
+HANDED_OVER = "it will transfer leadership first"
 
 HANDOVER_LIMIT = 60.0
 
@@ -177,7 +177,7 @@ def out_steps(order: Rolling, node: str, site: Site) -> tuple[Step, ...]:
     found += [
         Step(
             f"move-leader-{name}",
-            f"If it leads {name}, hand the leadership to another voter",
+            f"If it leads {name}, transfer leadership to another voter",
             call,
             HANDOVER_LIMIT,
             effect=Effect.HARMLESS,
@@ -232,7 +232,7 @@ async def _window(work: NodeWork, order: Rolling) -> str:
         windows = work.site.inventory().policy.windows
         if may_disturb(windows, time.time()):
             break
-        work.progress(f"waits for a maintenance window: {', '.join(each.text for each in windows)}")
+        work.progress(f"waiting for a maintenance window: {', '.join(each.text for each in windows)}")
         await asyncio.sleep(WINDOW_PACE)
     return work.turns.stopped
 
@@ -297,7 +297,7 @@ async def _may_cut_work_off(work: NodeWork, error: NodeFailedError) -> bool:
     question = (
         f"{work.node} could not be drained, so its work would be cut off: {without_node(error.message, work.node)}"
     )
-    return await work.ask(question, {CONTINUE: "go on without the drain", **LEAVE}) != STOP
+    return await work.ask(question, {CONTINUE: "continue without the drain", **LEAVE}) != STOP
 
 
 async def out_of_service(work: NodeWork, order: Rolling) -> None:

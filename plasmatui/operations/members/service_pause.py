@@ -41,7 +41,7 @@ async def stop(work: NodeWork, service: Service, first: Callable[[], Awaitable[N
         host = system(work)
         await host.run(("systemctl", "stop", "--", unit), limit=STOP_LIMIT, check=True)
         if await is_active(host, unit):
-            raise NodeFailedError("service-unhealthy", f"{work.node}: {unit} does not stop")
+            raise NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to stop")
 
     async def stopped() -> bool:
         return not await is_active(system(work), unit)
@@ -130,4 +130,4 @@ async def _does_not_start(work: NodeWork, unit: str) -> NodeFailedError:
     argv = ("journalctl", "--output=cat", "--lines=6", "--no-pager", f"--unit={unit}")
     output = (await system(work).run(argv, limit=START_LIMIT)).out.decode(errors="replace").splitlines()
     lines = tuple(clean_line(line, 300) for line in output if line.strip())
-    return NodeFailedError("service-unhealthy", f"{work.node}: {unit} does not start", lines)
+    return NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to start", lines)

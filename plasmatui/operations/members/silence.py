@@ -86,9 +86,9 @@ async def signs_of(node: str, site: Site) -> Signs:
         return Signs(Life.DEAD, "its kernel is locked up")
     boot = site.boots.current(node)
     if (boot is not None and boot.passphrase_prompt) or await is_in_initrd(node, site):
-        return Signs(Life.PASSPHRASE, "it waits for the passphrase of its disk")
+        return Signs(Life.PASSPHRASE, "it is waiting for the passphrase of its disk")
     if restarts_after_crash(site.state(node), time.time()):
-        return Signs(Life.SILENT, "it restarts after a kernel panic", is_refused)
+        return Signs(Life.SILENT, "it is restarting after a kernel panic", is_refused)
     if boot is not None and boot.dead_end and boot.findings:
         return Signs(Life.DEAD, (boot.error or boot.findings[0]).cause)
     return Signs(Life.SILENT, "neither SSH nor a service answers", is_refused)
@@ -139,10 +139,12 @@ async def wait_for_life(work: NodeWork, patience: float, silence: float) -> Sign
 def require_restartable(work: NodeWork, signs: Signs) -> None:
     """Raise `NodeFailedError` unless the BMC may, and can, restart the node."""
     if signs.life is Life.LOCKED:
-        text = f"it may still be running, so its power is left alone: {signs.text}"
+        text = f"it may still be running, so its power was not cut: {signs.text}"
         raise NodeFailedError("ssh-refused", text, (signs.text,))
     if (problem := work.site.machines.unusable(work.node)) is not None:
-        raise NodeFailedError(problem.id, f"it does not answer, and has no BMC to switch its power: {problem.message}")
+        raise NodeFailedError(
+            problem.id, f"it is not responding, and has no BMC to switch its power: {problem.message}"
+        )
 
 
 async def restart_for_rollback(
@@ -168,7 +170,7 @@ async def restart_for_rollback(
     if signs.life is not Life.DEAD and not work.history.was_begun(id_):
         state = work.site.state(work.node)
         if state.signs.console_moves and may_be_booting(state):
-            text = "its console still prints, as during a file system check, so its power is left alone"
+            text = "its console is still printing, as during a file system check, so its power was not cut"
             raise NodeFailedError("ssh-lost", text, (signs.text,))
     with work.provided(why_not):
         await work.act(id_, lambda: restart_by_bmc(work, signs), seen=seen, restores=True)
@@ -191,16 +193,16 @@ async def restart_by_bmc(work: NodeWork, signs: Signs) -> None:
     controller = work.controller()
     power = await controller.power()
     if signs.life is not Life.DEAD and power is not Power.OFF:
-        work.progress("its power button is pressed")
+        work.progress("pressing its power button")
         with contextlib.suppress(BmcError):  # a power strip has no button
             await controller.order_power(PowerAction.SOFT)
             await work.site.machines.wait_power(work.node, Power.OFF, SHUTDOWN_TIMEOUT)
         signs, power = await signs_of(work.node, work.site), await controller.power()
         if signs.life not in (Life.SILENT, Life.DEAD) and power is not Power.OFF:
             text = (
-                "it still runs and did not shut down, so its power is left alone. Look at `plasmatui console "
+                "it is still running and did not shut down, so its power was not cut. Look at `plasmatui console "
                 f"{work.node}`."
             )
             raise NodeFailedError("ssh-lost", text, (signs.text,))
-    work.log(f"{work.node} is restarted through its BMC: {signs.text}")
+    work.log(f"{work.node} is being restarted through its BMC: {signs.text}")
     await restart(work, power)

@@ -63,7 +63,7 @@ async def _back(work: NodeWork) -> str:
     if not work.history.drained() and not work.history.stopped():
         return ""
     stopped = work.history.stopped()
-    text = "its services run"
+    text = "its services are running"
     if stopped:
         with work.uncancelled():
             try:

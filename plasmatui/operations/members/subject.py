@@ -49,15 +49,15 @@ async def require_subject(work: NodeWork, subject: Subject, facts: SystemFacts |
     if subject.was_reset(facts):
         raise await reset_error(work)
     if facts.running != subject.system:
-        text = f"{work.node} has left the system that was being checked"
-        raise NodeFailedError("generation-drift", text, (f"it runs {facts.running} instead of {subject.system}",))
+        text = f"{work.node} is no longer running the system that was being checked"
+        raise NodeFailedError("generation-drift", text, (f"it is running {facts.running} instead of {subject.system}",))
 
 
 async def reset_error(work: NodeWork) -> NodeFailedError:
     """Return the error of a node that answers from a boot which this operation has not ordered."""
     text = f"{work.node} restarted unexpectedly while its system was being checked"
     if await was_reset_by_watchdog(work):
-        text += ", because its watchdog has reset it"
+        text += ", because its watchdog reset it"
     return NodeFailedError(RESET, text, await lines_before_boot(work))
 
 

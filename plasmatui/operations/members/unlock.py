@@ -177,13 +177,13 @@ class Unlocker:
         if done.status == 0:
             self.opened = True
             self.failures.pop("ssh", None)
-            work.log("its disk is open")
+            work.log("its disk is unlocked")
         elif done.status == initrd.REJECTED:
             self._rejected = keys.passphrase
-            self._failed("ssh", f"{keys.passphrase_file} does not open the disk")
+            self._failed("ssh", f"{keys.passphrase_file} does not unlock the disk")
         elif done.status != initrd.NOT_ASKED:
             output = "".join(last_lines(done.err)[-1:])
-            self._failed("ssh", f"{initrd.COMMAND} in its initrd ended with status {done.status}: {output}")
+            self._failed("ssh", f"{initrd.COMMAND} in its initrd exited with status {done.status}: {output}")
 
     async def _by_hook(self, place: str, hook: OwnCommand, prompted: asyncio.Event) -> None:
         work = self._work

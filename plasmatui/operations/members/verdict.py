@@ -163,7 +163,7 @@ def regressions(sample: Sample, before: NodeHealth) -> list[Problem]:
             found.append(Problem("activation-failed", f"unit {name} has failed", name))
     for name, unit in sample.units.loaded.items():
         if unit.crashed and not before.excuses(name):
-            found.append(Problem("activation-failed", f"unit {name} crashed, and systemd restarts it", name))
+            found.append(Problem("activation-failed", f"unit {name} crashed, and systemd is restarting it", name))
     for group in sample.groups:
         if group.name in before.groups:
             found += _in_group(sample, group, votes=group.name in before.votes)
@@ -183,7 +183,7 @@ def problems(sample: Sample, before: NodeHealth) -> list[Problem]:
             found += [] if sample.answers(name) else [_unhealthy(sample, name)]
             found += [problem for group in groups for problem in _in_group(sample, group, votes=False)]
         elif state != "active" and not sample.answers(name):
-            found.append(Problem("service-unhealthy", f"{name} does not run: its unit is {state or 'gone'}", name))
+            found.append(Problem("service-unhealthy", f"{name} is not running: its unit is {state or 'gone'}", name))
     return list(dict.fromkeys(found))
 
 
@@ -204,7 +204,7 @@ def ailments(sample: Sample) -> list[Problem]:
         if health is not None and health.askable and (health.status is not Health.UNKNOWN or _silent(health)):
             found.append(_unhealthy(sample, name))
         elif state not in ("", "active"):
-            found.append(Problem("service-unhealthy", f"{name} does not run: its unit is {state}", name))
+            found.append(Problem("service-unhealthy", f"{name} is not running: its unit is {state}", name))
     for group in sample.groups:
         if (member := group.member(sample.node)) is not None and not member.healthy:
             found.append(Problem("quorum-at-risk", f"{group.name}: {member.condition}"))
@@ -223,7 +223,7 @@ def _unhealthy(sample: Sample, service: str) -> Problem:
     if health.status is not Health.UNKNOWN:
         text = f"{service} {health.status}: {health.message}"
     elif state not in ("", "active"):
-        text = f"{service} does not run: its unit is {state}"
+        text = f"{service} is not running: its unit is {state}"
     else:
         text = f"{service} {'does not answer' if _silent(health) else 'cannot be checked'}: {health.message}"
     return Problem(health.finding or "service-unhealthy", text, service)
@@ -232,9 +232,9 @@ def _unhealthy(sample: Sample, service: str) -> Problem:
 def _in_group(sample: Sample, group: RaftGroup, *, votes: bool) -> list[Problem]:
     member = group.member(sample.node)
     if member is None or not member.healthy:
-        text = member.condition if member is not None else "not a member any more"
+        text = member.condition if member is not None else "no longer a member"
     elif votes and not member.voter:
-        text = "it does not vote any more"
+        text = "it is no longer a voter"
     elif not group.leader:
         text = "no leader that a majority agrees on"
     else:

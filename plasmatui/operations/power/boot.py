@@ -113,15 +113,15 @@ def power_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
     describe = site.machines.describe
     return (
         *override_steps(boot, node, site),
-        Step("read-power", "Read the power", describe(node, "power"), ASK_LIMIT),
+        Step("read-power", "Read the power state", describe(node, "power"), ASK_LIMIT),
         Step(
             "power-up",
-            "Switch the power on, or off and on again if it is on",
+            "Power it on, or power-cycle it if it is already on",
             f"{describe(node, PowerAction.ON)}, or {describe(node, PowerAction.CYCLE)}",
             CYCLE_LIMIT,
             delayed=True,
             precondition="the BMC reports the boot device as set, or cannot report it",
-            proof="a new boot has begun",
+            proof="a new boot has started",
             effect=Effect.STOPS_MACHINE,
         ),
         wait_on_step(describe(node, "power")),
@@ -233,7 +233,7 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
 
 async def _ask_for_power(work: NodeWork) -> None:
     remember_boot(work)
-    work.site.boots.cycled(work.node, "a person was asked to start it")
+    work.site.boots.cycled(work.node, "the operator was asked to start it")
     work.log(f"{work.node}: {PRESS}")
 
 
@@ -247,7 +247,7 @@ async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
         await virtual_cd.eject(work)  # a silent console has not shown the kernel
         if await work.look("wait-ssh", partial(_ssh, work, learner)):
             break
-        work.amend(StepResult.SKIPPED, "its host key was not seen on the console, so the node is booted again")
+        work.amend(StepResult.SKIPPED, "its host key was not seen on the console, so the node will be booted again")
     await netboot.end_offer(work)
     await learn_serial_port(work)
     work.site.boots.stage(work.node, Stage.SSH_READY, "done", "the installer answers on SSH")
@@ -266,7 +266,7 @@ async def wait_for_network_boot(work: NodeWork, step: str, goal: FromNetwork) ->
         fault = "iPXE got no address, as when a switch port blocks after its link has come up"
         if not may_pass or is_by_hand(work.node, work.site) or not work.retry(step, fault):
             raise
-        work.amend(StepResult.SKIPPED, "iPXE got no address, so the node is booted again")
+        work.amend(StepResult.SKIPPED, "iPXE got no address, so the node will be booted again")
         return False
     return True
 
@@ -305,7 +305,7 @@ async def _ssh(work: NodeWork, learner: Learner) -> bool:
             if keyless and time.monotonic() >= begin + KEY_WAIT:
                 if work.former_boot is None and not work.history.was_begun("check-installer"):
                     # An earlier engine began this boot, and nothing was done in the installer yet.
-                    work.log("its host key was printed while no engine ran, so the node is booted again")
+                    work.log("its host key was printed while no engine was running, so the node will be booted again")
                     return False
                 try:
                     if await _may_show_key_in_next_boot(work):
@@ -378,9 +378,9 @@ async def _vouch(work: NodeWork) -> None:
         seen.cancel()
         await asyncio.gather(seen, return_exceptions=True)
     if answer == STOP:
-        raise NodeLeftError("stopped, because a person rejected its host key")
+        raise NodeLeftError("stopped, because the operator rejected its host key")
     if shown.sha256 not in work.site.boots.fingerprints(work.node):
-        text = f"{shown.sha256}, trusted by a person in operation {work.number}"
+        text = f"{shown.sha256}, trusted by the operator in operation {work.number}"
         work.site.boots.vouch(work.node, shown.sha256, text)
     while shown.sha256 not in work.site.boots.fingerprints(work.node):
         await work.site.boots.news(work.node, 0.5)
@@ -388,11 +388,11 @@ async def _vouch(work: NodeWork) -> None:
 
 async def _ask(work: NodeWork, shown: Fingerprint) -> str:
     return await work.ask(
-        f"{work.node}: its console showed no host key in this boot. If it went silent when the kernel started, "
-        "the node may need another `serial_port` in the inventory. "
-        f"The installer that answers shows {shown.sha256} ({shown.algorithm}): compare it on the node's console with: "
-        "ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub. For machines without a console, "
-        "`ssh: {host_keys: accept-new}` in the inventory trusts installers without this question",
+        f"{work.node}: its console showed no host key in this boot. If its output stopped when the kernel started, "
+        f"the node may need another `serial_port` in the inventory. The installer that answers shows {shown.sha256} "
+        f"({shown.algorithm}): compare it on the node's console with: ssh-keygen -lf "
+        "/etc/ssh/ssh_host_ed25519_key.pub. For machines without a console, `ssh: {host_keys: accept-new}` in the "
+        "inventory trusts installers without this question",
         {TRUST: "trust it for this boot", **LEAVE},
     )
 

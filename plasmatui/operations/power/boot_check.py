@@ -123,7 +123,7 @@ def _from_builtin_servers(
         if not chosen and (missing := missing_image(node, inventory, Path(inventory.pxe.assets))):
             return _refused(plan, f"there is no installer to boot ({missing} is missing). Run `plasmatui images fetch`")
         advice = "; reserve that address on the router" if status.mode is Mode.PROXY else ""
-        note = f"its MAC and address are learnt, and written into the inventory{advice}"
+        note = f"its MAC and address will be detected and written into the inventory{advice}"
         return plan if node.macs else _noted(plan, note)
 
     plans = tuple(plan if plan.skipped else checked(plan) for plan in plans)

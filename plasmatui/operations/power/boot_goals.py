@@ -135,7 +135,7 @@ class FromNetwork(Goal):
 
     def check(self, work: NodeWork, boot: BootTimeline) -> None:
         if boot.network_error is not None and (boot.is_up_from_disk or boot.dead_end):
-            cause = f"The network boot failed, so it went on to its disk. {boot.network_error.cause}"
+            cause = f"The network boot failed, so it fell back to its disk. {boot.network_error.cause}"
             raise failure_of(work.node, replace(boot.network_error, id=WRONG_BOOT, cause=cause))
 
     def has_stopped(self, work: NodeWork, boot: BootTimeline) -> bool:

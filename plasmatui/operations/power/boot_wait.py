@@ -47,7 +47,7 @@ _HOLDS_SHUTDOWN: Final = re.compile(r"(?:A stop job is running|Job \S+/stop runn
 
 _ENDS_SHUTDOWN: Final = re.compile(r"\breboot: ")
 _SEE_CONSOLE: Final = (
-    "See where it stands, in `plasmatui console NODE` or on its screen, and read `plasmatui sel NODE`."
+    "Check how far it got in `plasmatui console NODE` or on its screen, and read `plasmatui sel NODE`."
 )
 
 

@@ -25,7 +25,10 @@ from plasmatui.remote.asking import ask
 def check_step(node: str) -> Step:
     """Return the step of `check_running`."""
     return Step(
-        "check-image", "Check that it runs the chosen image", f"ssh {node} (installer) cat /proc/cmdline", ASK_LIMIT
+        "check-image",
+        "Check that it is running the chosen image",
+        f"ssh {node} (installer) cat /proc/cmdline",
+        ASK_LIMIT,
     )
 
 
@@ -48,7 +51,9 @@ async def planned(
             return _refused(plan, f"its profile is for {profile.arch}, and {image.name} for {image.architecture}")
         if fault := login_fault(image.netboot, image.profile, inventory.nodes[plan.node], inventory):
             return _refused(plan, fault)
-        return msgspec.structs.replace(plan, notes=(*plan.notes, f"it boots the image {image.name} for this boot only"))
+        return msgspec.structs.replace(
+            plan, notes=(*plan.notes, f"it will boot the image {image.name} for this boot only")
+        )
 
     return msgspec.structs.replace(order, netboot=image.name), tuple(map(checked, plans))
 

@@ -14,8 +14,8 @@ from plasmatui.operations.runner.work import NodeWork
 
 def steps(order: IdentifyOrder, node: str, site: Site) -> tuple[Step, ...]:
     """Return the only step: switch the light."""
-    text = {0: "Switch the identify light off", -1: "Switch the identify light on"}.get(
-        order.seconds, f"Switch the identify light on for {order.seconds} s"
+    text = {0: "Turn the identify light off", -1: "Turn the identify light on"}.get(
+        order.seconds, f"Turn the identify light on for {order.seconds} s"
     )
     return (
         Step(

@@ -164,8 +164,8 @@ class Learner:
         settled = asyncio.create_task(self._withdraw_question(arrival.mac), name=f"question about {arrival.mac}")
         try:
             answer = await work.ask(
-                f"{work.node}: a machine with the MAC {arrival.mac} ({machine or 'no serial, no UUID'}) asks to boot, "
-                f"and {evidence}. Is it {work.node}?",
+                f"{work.node}: a machine with the MAC {arrival.mac} ({machine or 'no serial, no UUID'}) is trying to "
+                f"boot, and {evidence}. Is it {work.node}?",
                 {YES: "write its MAC into the inventory and boot it", NO: "wait for another"},
             )
             if settled.done():  # the next poll decides by the evidence
@@ -173,7 +173,7 @@ class Learner:
                 return
         finally:
             settled.cancel()
-        await (self._write(arrival, "a person confirmed it") if answer == YES else self._dismiss(arrival.mac))
+        await (self._write(arrival, "the operator confirmed it") if answer == YES else self._dismiss(arrival.mac))
 
     async def _withdraw_question(self, mac: str) -> None:
         """End the question when the machine has given up, or evidence has come."""
@@ -234,7 +234,7 @@ class Learner:
                     f"{work.node}: the inventory cannot be changed: {error}. Give {work.node} these lines by hand: "
                     f"{lines}"
                 )
-                if await work.ask(question, {CONTINUE: "go on once they are there", **LEAVE}) == STOP:
+                if await work.ask(question, {CONTINUE: "continue once they are there", **LEAVE}) == STOP:
                     raise NodeLeftError(f"stopped; the inventory still lacks {lines}") from None
 
 

@@ -50,10 +50,10 @@ _GOAL = {
 _DISRUPTIVE = (PowerAction.OFF, PowerAction.SOFT, PowerAction.CYCLE, PowerAction.RESET)
 
 _TEXT = {
-    PowerAction.ON: "Switch the power on",
-    PowerAction.OFF: "Switch the power off at once",
+    PowerAction.ON: "Power on the machine",
+    PowerAction.OFF: "Power off the machine immediately",
     PowerAction.SOFT: "Ask the operating system to shut down",
-    PowerAction.CYCLE: "Switch the power off and on again",
+    PowerAction.CYCLE: "Power-cycle the machine",
     PowerAction.RESET: "Reset the machine",
 }
 
@@ -69,19 +69,19 @@ def steps(order: PowerOrder, node: str, site: Site) -> tuple[Step, ...]:
     act = Step(f"power-{action}", _TEXT[action], command, limit, delayed=True, effect=effect, phase=Phase.POWER)
     waits = {
         PowerAction.ON: (wait_on_step(ask),),
-        PowerAction.OFF: (Step("wait-off", "Wait until the BMC says off", ask, OFF_LIMIT),),
-        PowerAction.SOFT: (Step("wait-off", "Wait until the BMC says off", ask, SOFT_LIMIT),),
+        PowerAction.OFF: (Step("wait-off", "Wait until the BMC reports off", ask, OFF_LIMIT),),
+        PowerAction.SOFT: (Step("wait-off", "Wait until the BMC reports off", ask, SOFT_LIMIT),),
         PowerAction.CYCLE: (
-            Step("wait-off", "Wait until the BMC says off", ask, CYCLE_OFF_LIMIT),
+            Step("wait-off", "Wait until the BMC reports off", ask, CYCLE_OFF_LIMIT),
             wait_on_step(ask),
         ),
         # The power stays on during a reset: all that can be checked is that the BMC accepted it and reports on.
         PowerAction.RESET: (wait_on_step(ask, "Check that the power is on"),),
     }
-    return (Step("read-power", "Read the power", ask, ASK_LIMIT), act, *waits[action])
+    return (Step("read-power", "Read the power state", ask, ASK_LIMIT), act, *waits[action])
 
 
-def wait_on_step(command: str, text: str = "Wait until the BMC says on") -> Step:
+def wait_on_step(command: str, text: str = "Wait until the BMC reports on") -> Step:
     """Return the step of `wait_on`. A BMC that shares the host's port is silent while that port starts and its switch
     blocks it, so the attempts together last for more than two minutes."""
     return Step("wait-on", text, command, ON_LIMIT, retries=2)
@@ -105,7 +105,7 @@ async def wait_on(work: NodeWork, has_booted: Callable[[], bool] = bool) -> bool
             return None
 
     while (is_on := await work.look("wait-on", ask)) is None:
-        work.amend(StepResult.SKIPPED, "the BMC did not answer, so it is asked again")
+        work.amend(StepResult.SKIPPED, "the BMC did not answer; retrying")
         work.site.machines.retry(work.node)  # its back-off may be longer than the step
     return is_on
 
@@ -129,12 +129,12 @@ async def change_power(work: NodeWork, order: PowerOrder) -> None:
         if before is Power.OFF:
             raise NodeFailedError(
                 "refused",
-                f"{work.node} is off, so there is nothing to {action}. To switch it on, run `plasmatui power on "
+                f"{work.node} is off, so there is nothing to {action}. To power it on, run `plasmatui power on "
                 f"{work.node}`.",
             )
     elif before is goal:
-        work.skip(f"power-{action}", f"it is {goal} already")
-        work.update(after=before, message=f"was {goal} already")
+        work.skip(f"power-{action}", f"it is already {goal}")
+        work.update(after=before, message=f"was already {goal}")
         return
     instead = ""
 
@@ -173,7 +173,7 @@ async def restart(work: NodeWork, before: Power) -> None:
     except BmcError as error:
         if error.id != "rejected" or await controller.power() is not Power.OFF:
             raise
-        work.log(f"{work.node} was switched off meanwhile, so it is switched on instead of cycled")
+        work.log(f"{work.node} was powered off in the meantime, so it will be powered on instead of cycled")
         await controller.order_power(PowerAction.ON)
 
 

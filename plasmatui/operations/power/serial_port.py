@@ -17,7 +17,7 @@ async def learn_serial_port(work: NodeWork) -> None:
         with work.uncancelled():  # or the file would be written, and not read again
             await work.site.amend(lambda editor: editor.set_field(work.node, "serial_port", port))
     except EditError as error:
-        text = f"Give {work.node} the line `serial_port: {port}` by hand, or its console stays silent."
+        text = f"Give {work.node} the line `serial_port: {port}` by hand, or its console will show nothing."
         work.log(f"{text} The inventory cannot be changed: {error}")
         work.update(message=text)
         return

@@ -86,7 +86,7 @@ async def look(
         try:
             bios = await asyncio.wait_for(site.machines.controller(node).bios(), PLAN_LIMIT)
         except TimeoutError:
-            return msgspec.structs.replace(plan, notes=(*plan.notes, "its present settings are not known yet"))
+            return msgspec.structs.replace(plan, notes=(*plan.notes, "its current settings are not known yet"))
         except BmcError as error:
             return NodePlan(node, skipped=error.message, error=error.id)
         if why := _unknown(bios, wanted):

@@ -29,10 +29,10 @@ def off_steps(node: str, site: Site, *, soft: bool) -> tuple[Step, ...]:
     return (
         Step(
             "power-off",
-            "Switch the machine off" + (", after asking its operating system to shut down" if soft else ""),
+            "Power off the machine" + (", after asking its operating system to shut down" if soft else ""),
             f"{first}{_described(node, site, PowerAction.OFF)}",
             (SOFT_LIMIT if soft else 0.0) + OFF_LIMIT + SLACK,
-            proof="the BMC says off",
+            proof="the BMC reports off",
             effect=Effect.STOPS_MACHINE,
             phase=Phase.POWER,
         ),
@@ -75,14 +75,14 @@ async def _order(work: NodeWork, soft: bool, unsent: Callable[[str], None]) -> N
         unsent(error.message)
         return
     if power is Power.OFF:
-        work.log(f"{node} is off already")
+        work.log(f"{node} is already off")
         return
     try:
         if soft:
             await work.controller().order_power(PowerAction.SOFT)
             if await machines.wait_power(node, Power.OFF, SOFT_LIMIT):
                 return
-            work.log(f"{node} did not shut down within {SOFT_LIMIT:g} s, so its power is cut")
+            work.log(f"{node} did not shut down within {SOFT_LIMIT:g} s, so its power will be cut")
         await work.controller().order_power(PowerAction.OFF)
         await machines.wait_power(node, Power.OFF, OFF_LIMIT)
     except BmcError as error:
@@ -105,7 +105,7 @@ async def _see_off(work: NodeWork) -> None:
     except BmcError as error:
         why = error.message
     answer = await work.ask(
-        f"{why}. A machine that comes back under this name disrupts the cluster",
+        f"{why}. A machine that comes back under this name would disrupt the cluster",
         {OFF: "confirm that it is switched off or unplugged", **LEAVE},
     )
     if answer == STOP:

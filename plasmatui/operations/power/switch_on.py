@@ -32,7 +32,7 @@ def first(then: Steps) -> Steps:
         return (
             Step(
                 "power-on",
-                "Switch it on: it is off",
+                "Power it on, because it is off",
                 site.machines.describe(node, PowerAction.ON),
                 ASK_LIMIT,
                 effect=Effect.POWERS_ON,

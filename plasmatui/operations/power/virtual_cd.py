@@ -59,7 +59,7 @@ async def eject(work: NodeWork) -> None:
         await work.controller().set_boot_device(without_iso(inserted))
     except BmcError as error:
         work.site.memory.put(VIRTUAL_CD + work.node, msgspec.json.encode(msgspec.structs.replace(inserted, stuck=True)))
-        work.log(f"the ISO was not ejected. That is tried again at the end: {error.message}")
+        work.log(f"the ISO was not ejected. That will be retried at the end: {error.message}")
     else:
         work.site.memory.put(VIRTUAL_CD + work.node, b"")
         work.audit("eject the virtual CD", before=inserted.url, after="empty")

@@ -64,7 +64,7 @@ async def turn(work: NodeWork, *, begun: bool = False) -> AsyncIterator[None]:
         else:
             await work.look(WAIT.id, lambda: canary.enter(work.node))
             if canary.failed:
-                why = f"not begun, since {canary.failed} failed"
+                why = f"not started, because {canary.failed} failed"
                 work.amend(StepResult.SKIPPED, why)
                 raise NodeLeftError(f"{why}; nothing was changed on it")
         yield

@@ -73,7 +73,7 @@ def claim(number: int, row: NodeRecord, pause: Pause, *, lends: bool, power: boo
     queues = pause in (Pause.PACE, Pause.GUARD) or (step is not None and step.effect is Effect.QUEUES)
     if (stands or (queues and lends)) and not is_touched(row):
         return Claim(
-            Access.FREE, number, f"operation {number} has not changed {node} yet, and continues after this one"
+            Access.FREE, number, f"operation {number} has not changed {node} yet, and will continue after this one"
         )
     if not power:
         return waiting(node, number)
@@ -85,22 +85,22 @@ def claim(number: int, row: NodeRecord, pause: Pause, *, lends: bool, power: boo
         )
     if step is not None and _waits_for_machine(row, step):
         text = (
-            f'operation {number} waits for {node} ("{step.text}"). This one acts at once, and operation {number} '
-            "continues."
+            f'operation {number} is waiting for {node} ("{step.text}"). '
+            f"This one will run immediately, and operation {number} will continue."
         )
         return Claim(Access.CUTS_IN, number, text)
     if step is not None and step.effect is Effect.MOVES_WORK and now - step.begin >= STUCK_DRAIN:
         return Claim(
             Access.REFUSED,
             number,
-            f"{node}: operation {number} waits until the node is drained. To free the node, run `{cancel}`.",
+            f"{node}: operation {number} is waiting for the node to drain. To free the node, run `{cancel}`.",
         )
     return waiting(node, number)
 
 
 def waiting(node: str, number: int) -> Claim:
     return Claim(
-        Access.WAITS, number, f"{node} is in use by operation {number}, so this one waits until that has ended"
+        Access.WAITS, number, f"{node} is in use by operation {number}, so this one will wait for it to finish"
     )
 
 

@@ -53,8 +53,8 @@ _CHANGES: Final = {
     "commands": "the commands of its steps have changed",
     "answers": "its installer or an answer file has changed",
     "data": "another operation has wiped or restored it",
-    "bmc": "its BMC reports another machine",
-    "system": "another machine answers at its address",
+    "bmc": "its BMC reports a different machine",
+    "system": "a different machine answers at its address",
     "running": "its system has been changed",
 }
 """What a difference in each digest of a basis means."""
@@ -172,7 +172,7 @@ class Contract:
             ways = f"To wipe it on purpose, run `plasmatui install --kexec {node}` while it answers on SSH."
         elif self._site.inventory().is_ssh_only(node):
             ways = f"To wipe it on purpose, run `plasmatui drain {node}`, and then `plasmatui install --kexec {node}`."
-        return Problem("refused", f"it is in use ({reason}), so nothing is installed over it. {ways}")
+        return Problem("refused", f"it is in use ({reason}), so nothing will be installed over it. {ways}")
 
     def described(self, plan: NodePlan) -> NodePlan:
         """Return a node's plan with its basis, and with a summary if it disturbs the node."""
@@ -226,7 +226,7 @@ class Contract:
         parts = ((getattr(confirmed, name), getattr(now, name), text) for name, text in _CHANGES.items())
         found = [text for before, after, text in parts if before and after and before != after]
         if (confirmed.use, now.use) == (IDLE, BUSY):
-            found.append(f"it was idle, and now runs {', '.join(self._use(node).running)}")
+            found.append(f"it was idle, and is now running {', '.join(self._use(node).running)}")
         if confirmed.lock not in ("", now.lock) and (lock := _lock_of(state)) is not None:
             found.append(f"{lock.who} has locked it: {lock.reason}")
         return tuple(found)

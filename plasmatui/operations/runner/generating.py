@@ -39,7 +39,7 @@ async def refresh_flake(
                 )
             return True, " ".join(notes)
         except (SiteError, RefusedError, WriteError, OSError) as error:
-            return False, f"The flake could not be generated again, and is used as it is: {error}"
+            return False, f"The flake could not be regenerated, and is used as it is: {error}"
 
 
 def unsettled_nodes(site: Site) -> set[str]:

@@ -124,7 +124,7 @@ class GuardCheck:
                     return refusal.text + (
                         f" The step waited {waited:.0f} s for this to change." if waited >= PACE else ""
                     )
-                self._say(f"waits its turn: {refusal.text}" if turns else f"waiting: {refusal.risk or refusal.text}")
+                self._say(f"waiting its turn: {refusal.text}" if turns else f"waiting: {refusal.risk or refusal.text}")
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(PACE):
                         if not await self._guard.turn(self._node):

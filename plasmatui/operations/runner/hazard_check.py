@@ -120,7 +120,9 @@ async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
     named = [each for each in hazards if each.kind is not HazardKind.TAKEN_OUT and not (is_wiped and each.is_lasting)]
     notes = [each.text for each in named]
     if blockers and all(each.kind is not BlockerKind.COMMAND for each in blockers):  # no override skips that
-        notes[-1] += f" It is restarted only when that has ended, or with `--override {HazardKind.BUSY}`."
+        notes[-1] += (
+            f" It will not be restarted until that has finished, unless you add `--override {HazardKind.BUSY}`."
+        )
     return replace(plan, notes=(*plan.notes, *notes), hazards=tuple(notes))
 
 
@@ -233,7 +235,7 @@ class HazardCheck:
                     continue
                 if work.is_cancelled:
                     raise self._refusal(hazards) if work.committed else NodeLeftError(work.left)
-                work.say_waiting(f"waiting, for at most {units.age(BUSY_TIMEOUT)}: {_text(hazards)}")
+                work.say_waiting(f"waiting up to {units.age(BUSY_TIMEOUT)}: {_text(hazards)}")
                 await asyncio.sleep(min(INTERVAL, left))
         finally:
             work.say_waiting("")
@@ -336,7 +338,7 @@ class HazardCheck:
         may_end = all(each.kind in _END_BY_THEMSELVES for each in hazards)
         releasing = asyncio.create_task(release(), name=f"hazards of {work.node}") if may_end else None
         try:
-            answer = await work.ask(question, {CONTINUE: "go on in spite of that", **LEAVE}, undisturbed=True)
+            answer = await work.ask(question, {CONTINUE: "continue anyway", **LEAVE}, undisturbed=True)
         finally:
             if releasing is not None:
                 releasing.cancel()
@@ -347,9 +349,9 @@ class HazardCheck:
             self._accepted.update(each.kind for each in hazards)
 
     def _refusal(self, hazards: Sequence[Hazard]) -> NodeFailedError:
-        text = f"{_text(hazards)} So it was left alone"
+        text = f"{_text(hazards)} The node was left alone"
         if any(each.kind is HazardKind.BUSY for each in hazards):
-            text += f". To restart it in spite of that, add `--override {HazardKind.BUSY}`"
+            text += f". To restart it anyway, add `--override {HazardKind.BUSY}`"
         return NodeFailedError("refused", text)
 
 

@@ -37,7 +37,9 @@ _COMPLETE: Final = ".git/plasmatui"
 TIMEOUT: Final = 600.0
 """Seconds for copying the flake to the store, and for fetching inputs that its lock file lacks."""
 
-_NEW_LAYOUT: Final = "The inventory's layout replaces the disko.nix of {}. An edited one is kept in flake.replaced."
+_NEW_LAYOUT: Final = (
+    "The inventory's layout will replace the disko.nix of {}. An edited one will be kept in flake.replaced."
+)
 _NOT_LOCKED: Final = (
     "The flake is not locked, so nodes that are built later would get any edit that you make during the operation: "
 )

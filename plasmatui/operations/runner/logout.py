@@ -9,12 +9,13 @@ from plasmatui.base.logouts import EndsWith, ends_at_logout
 
 _WARNINGS: Final = {
     EndsWith.USER_MANAGER: (
-        "systemd ends the engine and this operation after the last logout of the engine's user. Stay logged in, or "
-        "run `loginctl enable-linger` as that user first."
+        "systemd will stop the engine and this operation after the last logout of the engine's user. Stay logged in, "
+        "or run `loginctl enable-linger` as that user first."
     ),
     EndsWith.SESSION: (
-        "systemd ends the engine and this operation with the login in which the engine was started, because "
-        "KillUserProcesses is set. Stay logged in, or see `plasmatui help tasks/engine run-it-under-systemd`."
+        "systemd will stop the engine and this operation at the end of the login session in which the engine was "
+        "started, because KillUserProcesses is set. Stay logged in, or see `plasmatui help tasks/engine "
+        "run-it-under-systemd`."
     ),
 }
 

@@ -40,8 +40,8 @@ _UNREACHED = ("ssh-refused", "ssh-hostkey-changed", "ssh-lost", "ssh-timeout")
 """Errors that SSH makes of a node that is off."""
 
 AGENT = (
-    "SSH logins need your agent. If you log out, they fail until you run plasmatui again. Stay logged in, or set "
-    "`ssh.key`."
+    "SSH logins need your agent. If you log out, they will fail until you run plasmatui again. Stay logged in, or "
+    "set `ssh.key`."
 )
 
 
@@ -203,7 +203,7 @@ def obstacle(kind: Kind, node: str, site: Site, claim: Claim) -> Problem | None:
         return Problem("refused", claim.text)
     if entry_is_outdated(node, site):
         text = "has changed in the inventory, and an operation still uses its old entry"
-        return Problem("busy", f"{node} {text}. Run the command again when that has ended.")
+        return Problem("busy", f"{node} {text}. Run the command again when that has finished.")
     problem = site.machines.unusable(node) if kind.bmc and not by_hand else None
     if problem is not None and problem.id == "no-bmc" and site.inventory().is_ssh_only(node):
         ways = "`plasmatui install --kexec` installs it, and `plasmatui help rented` has the rest"
@@ -218,8 +218,8 @@ def in_use(plan: NodePlan, claim: Claim) -> NodePlan:
     if not holder:
         return plan
     why = (
-        f"operation {holder} works on it. Wait for its end with `plasmatui ops follow {holder}`, then run the command "
-        "again."
+        f"operation {holder} is running on it. Wait for it to finish with `plasmatui ops follow {holder}`, then run "
+        "the command again."
     )
     return NodePlan(plan.node, skipped=f"{plan.node}: {why}", error=plan.error)
 
@@ -253,9 +253,9 @@ def _if_no_system(plan: NodePlan, off: tuple[str, ...], kind: Kind, site: Site) 
     if plan.node not in off:
         if not (kind.on_system and site.state(plan.node).runs_installer):
             return plan
-        text = f"{plan.node}: it runs the installer, and this operation needs an installed system"
+        text = f"{plan.node}: it is running the installer, and this operation needs an installed system"
         return NodePlan(plan.node, skipped=text, error=plan.error)
-    goal, command = ("start its installer", "boot") if kind.vacant else ("switch it on", "power on")
+    goal, command = ("start its installer", "boot") if kind.vacant else ("power it on", "power on")
     text = f"{plan.node}: it is off. To {goal}, run `plasmatui {command} {plan.node}`"
     return NodePlan(plan.node, skipped=text, error=plan.error)
 

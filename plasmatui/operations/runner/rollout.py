@@ -136,7 +136,7 @@ class Turns:
             self._outdated = True
         elif node.state is not OperationState.DONE and not self._stopped:
             word = "failed" if node.state is OperationState.FAILED else "was cancelled"
-            self._stopped = f"not begun, since {name} {word}"
+            self._stopped = f"not started, because {name} {word}"
             for gate in (self._started, *self._gates.values(), *self._near.values()):
                 gate.set()
         self._advance()

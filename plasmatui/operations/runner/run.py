@@ -238,7 +238,7 @@ class Run:
             if name in self._works:
                 self._works[name].leave(reason)
             else:
-                self._end(_cancelled(self._nodes[self._index[name]], f"{reason} before it was begun"))
+                self._end(_cancelled(self._nodes[self._index[name]], f"{reason} before it started"))
         self.wake()
 
     def hold(self, reason: str) -> None:

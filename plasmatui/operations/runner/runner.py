@@ -303,7 +303,7 @@ class Runner:
         held = record.held
         if away > STALE and not held:
             gone = f"{away / 60:.0f} min" if math.isfinite(away) else "an unknown time, since the clock was set back"
-            held = f"no engine ran for {gone}. To let it go on, run `plasmatui ops release {record.number}`"
+            held = f"no engine was running for {gone}. To resume it, run `plasmatui ops release {record.number}`"
         record = msgspec.structs.replace(record, nodes=nodes, state=OperationState.RUNNING, held=held)
         text = f"{record.cli} (operation {record.number})"
         self._site.ledger.audit(record.by, "", text, "resumed", origin=record.origin, operation=record.number)
@@ -349,7 +349,7 @@ class Runner:
         """Start no further node and no further step until `release`. Raises `UnknownOperationError`."""
         run = self._run(number)
         self._site.ledger.audit(by, "", f"hold operation {number}", "done", origin=origin, operation=number)
-        run.hold(f"held by {by}. To let it go on, run `plasmatui ops release {number}`")
+        run.hold(f"held by {by}. To resume it, run `plasmatui ops release {number}`")
         return run.record
 
     def release(
@@ -370,8 +370,8 @@ class Runner:
         for number, run in self._runs.items():
             if seconds > STALE and not run.header.held:
                 run.hold(
-                    f"this host was suspended or paused for {seconds / 60:.0f} min. To let it go on, run `plasmatui "
-                    f"ops release {number}`"
+                    f"this host was suspended or paused for {seconds / 60:.0f} min. To resume it, run `plasmatui ops "
+                    f"release {number}`"
                 )
 
     async def close(self, limit: float = CLOSE_LIMIT) -> None:
@@ -416,7 +416,9 @@ class Runner:
         awaited = self._queue(node, claim).get("awaited", 0)
         if awaited != confirmed.awaited:
             return (
-                f"operation {awaited} waits for it now" if awaited else f"operation {confirmed.awaited} has gone on",
+                f"operation {awaited} is now waiting for it"
+                if awaited
+                else f"operation {confirmed.awaited} has moved on",
             )
         booter = self._sharing.last_boot(node)[1]
         return (f"operation {booter} has booted it",) if booter == confirmed.behind != 0 else ()
@@ -460,7 +462,7 @@ class Runner:
         )
         note = f" from the flake ({flake})" if (flake := flake_of(order)) else ""
         note += " with the quorum guard overridden" if override else ""
-        note += f" with the guard of {' and '.join(overridden)} overridden" if overridden else ""
+        note += f" with the {' and '.join(overridden)} check skipped" if overridden else ""
         note += " with locks of others broken" if break_lock else ""
         text = f"{cli} (operation {number}){note}"
         self._site.ledger.audit(by, "", text, "begun", origin=origin, operation=number)
@@ -556,7 +558,7 @@ def _interrupted_node(node: NodeRecord, wall: float) -> NodeRecord:
     if node.state.ended:
         return node
     if not node.steps:
-        text = f"the engine ended before work on {node.node} had begun"
+        text = f"the engine ended before work on {node.node} had started"
         return msgspec.structs.replace(node, state=OperationState.CANCELLED, error="cancelled", message=text)
     text = f'the engine ended during "{node.steps[-1].text}". Check whether {node.node} is on or off.'
     steps = tuple(_interrupted_step(step, wall) for step in node.steps)

@@ -17,7 +17,7 @@ async def require_no_command(work: NodeWork) -> None:
     """Ask the node, and raise `NodeFailedError` while a command runs."""
     blockers = await read_command_blockers(system(work))
     if any(each.kind is BlockerKind.COMMAND for each in blockers):
-        text = f"{work.node}: the command of an earlier `reboot --run` still runs"
+        text = f"{work.node}: the command of an earlier `reboot --run` is still running"
         look = f"plasmatui ssh {work.node} -- systemctl status '{UNITS}'"
         raise NodeFailedError("refused", f"{text}. It is never interrupted. Wait, or kill it yourself: see `{look}`.")
 

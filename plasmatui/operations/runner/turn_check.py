@@ -74,7 +74,7 @@ class TurnCheck:
                 return
             basis = replace(self._contract.basis(node), hazards=basis.hazards)  # this question names no hazard
             text = f"{node} is no longer as the plan described it: {'; '.join(differences)}"
-            if self._unattended or await self._ask(text, {CONTINUE: "go on as planned", **LEAVE}) == STOP:
+            if self._unattended or await self._ask(text, {CONTINUE: "continue as planned", **LEAVE}) == STOP:
                 raise NodeFailedError(
                     "refused", f"{text}. The node was not disrupted. Run the command again to get a new plan."
                 )

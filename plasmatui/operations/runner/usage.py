@@ -164,7 +164,7 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
     use = known_use(node, site, use)
     ready = not off and any(each.ready for each in state.facts.workloads)
     if (use.services or ready) and not _runs_installer(state):
-        return "; ".join(use.running) or "its cluster calls it ready"
+        return "; ".join(use.running) or "its cluster reports it as ready"
     if takes_over and state.lifecycle not in INSTALLED:
         return ""
     if takes_over and state.is_drained and not use.listed and site.inventory().is_ssh_only(node):
@@ -188,12 +188,12 @@ def _protection(state: NodeState, use: Use, site: Site) -> str:
     if use.listed:
         return f"member of {', '.join(use.listed)}"
     if state.runs_installer:
-        return "it runs the installer for a rescue, and has an installed system"
+        return "it is running the installer for a rescue, and has an installed system"
     if _system_runs(state):
-        return "its system runs" + (f", and it is {state.lifecycle}" if state.lifecycle in INSTALLED else "")
+        return "its system is running" + (f", and it is {state.lifecycle}" if state.lifecycle in INSTALLED else "")
     if left_by(state.name, site) and not use.groups_answer:
         return ""  # see `lost_cluster_refusal`
-    return f"it is {'off' if state.power.value is Power.OFF else 'silent'}, and has an installed system"
+    return f"it is {'off' if state.power.value is Power.OFF else 'not responding'}, and has an installed system"
 
 
 def lost_cluster_refusal(order: Order, nodes: Iterable[str], site: Site) -> str:
@@ -211,7 +211,7 @@ def lost_cluster_refusal(order: Order, nodes: Iterable[str], site: Site) -> str:
         return ""
     return (
         f"No raft group answers, but there is an installed system on {fold(members)}. After a power cut, run "
-        "`plasmatui power on`. Only if the cluster is lost for good, wipe it with --override-quorum"
+        "`plasmatui power on`. Only if the cluster is permanently lost, wipe it with --override-quorum"
     )
 
 

@@ -613,14 +613,14 @@ class NodeWork:
             return False
         self._end(started, StepResult.UNCERTAIN, "interrupted before the result was known")
         answer = await self.ask(
-            f"{self.node}: {step.text}: this step was started, and it is not known whether it finished"
+            f"{self.node}: {step.text}: this step was started, and it is unknown whether it finished"
             + ". It deletes data" * step.destroys,
             {AGAIN: "repeat it", DONE: "treat it as done", **LEAVE},
             destroying=(AGAIN,) * step.destroys,
         )
-        self._audit(step, f"a person answered: {answer}")
+        self._audit(step, f"the operator answered: {answer}")
         if answer == STOP:
-            raise NodeLeftError(f'left at "{step.text}", since the answer was stop')
+            raise NodeLeftError(f'left at "{step.text}", because the answer was stop')
         if answer == DONE:
             self.amend(StepResult.DONE, "the operator answered that this step is done")
         return answer == DONE

@@ -112,7 +112,7 @@ async def start(
     """Start an activation and follow it. Return, and raise, as `ended`."""
     same_bus = () if action == "boot" else (Guard(switching.same_bus_argv(toplevel)),)
     launch = (release_argv(unit), Guard(trials.activate_argv(unit, toplevel, action)))
-    work.progress("switch-to-configuration runs")
+    work.progress("switch-to-configuration is running")
     known = work.site.state(work.node).facts.system
     async for poll in Polls(INTERVAL, START_TIMEOUT):
         try:
@@ -179,7 +179,7 @@ async def ended(
             break
         repeated = not state.running
         heard = poll.elapsed
-        work.progress("switch-to-configuration runs")
+        work.progress("switch-to-configuration is running")
     if state.code is None:
         return None
     output = switching.last_run(journal.out.decode(errors="replace"))

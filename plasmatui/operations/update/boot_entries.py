@@ -219,7 +219,7 @@ async def _pin_default(work: NodeWork, found: Loader, number: int, default: str)
 
 def _other_default(found: Loader, number: int) -> str:
     boots = f"generation {found.default.number}" if found.default is not None else "another system"
-    return f"{boots} boots by default, and not generation {number}"
+    return f"{boots} boots by default instead of generation {number}"
 
 
 def _no_entry(work: NodeWork, found: Loader, target: Target) -> NodeFailedError:

@@ -81,7 +81,7 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
     ssh = f"ssh {node} "
     read = Step(
         "read-running",
-        "Record the system that it runs now, for a rollback",
+        "Record the current system, for a rollback",
         f"{ssh}realpath /run/current-system/init",
         LIMIT,
     )
@@ -101,7 +101,7 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
         ),
         Step(
             "verify-system",
-            "Check which system runs, and which boots next",
+            "Check which system is running, and which boots next",
             f"{ssh}realpath /run/current-system",
             LIMIT,
         ),
@@ -215,7 +215,7 @@ async def change_system(
         except NodeFailedError as error:
             raise await _after_failure(work, change, error) if work.committed else error from None
         if unhealthy:
-            text = f"{work.node} runs {work.record.after}, and is still unhealthy: {unhealthy}"
+            text = f"{work.node} is running {work.record.after}, and is still unhealthy: {unhealthy}"
             raise NodeFailedError("service-unhealthy", text)
 
 
@@ -262,7 +262,7 @@ async def _try(work: NodeWork, change: Change) -> str:
     if method.reboot is not RebootRule.INSTEAD:
         await try_new(work, change)
         if not_live(work):
-            work.skip("see-health", "it runs its old system")
+            work.skip("see-health", "it is running its old system")
         elif work.history.was_begun("check-reboot"):  # it may be rebooting
             work.done_before("see-health")
         else:
@@ -286,7 +286,7 @@ async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError)
     not begun has left nothing to undo. And a node that a person left at its passphrase prompt cannot be reached."""
     if error.id == DISK_LOCKED:
         work.update(after="not known")
-        text = f"{error.message} Once unlocked, it runs the new system until its next boot"
+        text = f"{error.message} Once unlocked, it will run the new system until its next boot"
         return LeftOutError(error.id, text, remedy=error.remedy)
     if error.id == NOT_BEGUN:
         return await _leave_unchanged(work, change, error)
@@ -300,14 +300,14 @@ async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError)
             text = f"{failure.message}. Its reboot was refused: {error.message}"
             return await go_back(work, change, NodeFailedError(failure.id, text, failure.evidence, failure.remedy))
         text = (
-            f"{error.message}. The node runs the new system, but still needs a reboot. Run `plasmatui reboot "
+            f"{error.message}. The node is running the new system, but still needs a reboot. Run `plasmatui reboot "
             f"{work.node}`."
         )
         return NodeFailedError("refused", text)
     with contextlib.suppress(CommandError, NodeFailedError):  # a rollback would only activate the running system
         await disarm(work)
         await restore_loader(work, change)
-    return NodeFailedError("refused", f"{error.message}; it runs its old system", error.evidence)
+    return NodeFailedError("refused", f"{error.message}; it is running its old system", error.evidence)
 
 
 async def _leave_unchanged(work: NodeWork, change: Change, error: NodeFailedError) -> NodeFailedError:
@@ -324,7 +324,7 @@ async def _leave_unchanged(work: NodeWork, change: Change, error: NodeFailedErro
         work.log(failure.message)
     state = "nothing was changed on it"
     if work.history.begun("see-health") or work.history.begun("reboot"):
-        state = "it runs the new system until its next boot. Run the command again to make it permanent"
+        state = "it will run the new system until its next boot. Run the command again to make it permanent"
     return NodeFailedError(error.id, f"{error.message}; {state}", error.evidence, error.remedy)
 
 
@@ -380,11 +380,11 @@ async def _verify(work: NodeWork, change: Change, *, live: bool) -> None:
     if facts.profile != change.new.system:
         raise NodeFailedError(
             "generation-drift",
-            f"{work.node} does not run, or would not boot, the new system",
-            (f"it runs {facts.running} and would boot {facts.profile}, but both should be {change.new.system}",),
+            f"{work.node} is not running, or would not boot, the new system",
+            (f"it is running {facts.running} and would boot {facts.profile}, but both should be {change.new.system}",),
         )
     if not live and (why := not_live(work)):
-        work.update(message=f"{why}. The node runs its old system until you run `plasmatui reboot {work.node}`")
+        work.update(message=f"{why}. The node will run its old system until you run `plasmatui reboot {work.node}`")
     elif live and facts.reboot_needed:
         work.update(message="; ".join(filter(None, (work.record.message, "reboot to use its kernel"))))
     if (warning := live_trial(work).warning) not in work.record.message:

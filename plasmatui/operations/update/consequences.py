@@ -93,8 +93,8 @@ def fallback_warning(state: BootState, options: Mapping[str, Any], keep: int) ->
     ):
         return None
     return (
-        "the generation that it has booted drops out of its boot menu, so `recover` can no longer fall back to it. To "
-        "prove that the new one boots, add --reboot always"
+        "the generation that it has booted will drop out of its boot menu, so `recover` can no longer fall back to "
+        "it. To prove that the new one boots, add --reboot always"
     )
 
 
@@ -122,7 +122,7 @@ def warnings(
     # A forwarded port is not sshd's own, so only a node that is reached on 22 is known to lose its login.
     if isinstance(ports, list) and ports and ssh_port == 22 and not any(port in ports for port in (22, order.ssh_port)):
         found.append(
-            f"its sshd moves to port {ports[0]}, so the node would roll back by itself. Add --ssh-port {ports[0]}"
+            f"its sshd moves to port {ports[0]}, so the node would roll back automatically. Add --ssh-port {ports[0]}"
         )
     if options.get(_AUTO_UPGRADE) is True:
         found.append("system.autoUpgrade is on, so the node may later replace this system by itself, without a drain")
@@ -163,10 +163,12 @@ def reboot_warnings(options: Mapping[str, Any], *, unlocks: bool = False) -> lis
     keys, devices, key_files, crypttab = (_named(options, name) for name in (_KEYS, _LUKS, _KEY_FILES, _CRYPTTAB))
     found = []
     if lost := [name for name, directory in keys.items() if str(directory).startswith("/run/")]:
-        found.append(f"its reboot loses deployment.keys ({_some(lost)}). Send them again with `colmena upload-keys`")
+        found.append(
+            f"its reboot will lose deployment.keys ({_some(lost)}). Send them again with `colmena upload-keys`"
+        )
     asking = [name for name in devices if not key_files.get(name) and "-device=" not in str(crypttab.get(name))]
     if asking and not options.get(_CLEVIS) and not unlocks:
-        found.append(f"at its reboot somebody may have to type the passphrase of {_some(asking)}")
+        found.append(f"when it reboots, someone may have to type the passphrase of {_some(asking)}")
     return found
 
 

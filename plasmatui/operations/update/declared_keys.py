@@ -29,7 +29,7 @@ async def key_notes(node: str, site: Site, running: str, earlier: str) -> list[s
     now, then, in_home = (_keys(each.out) for each in results)
     if retired := [f"...{key[-8:]} {then[user, key]} for {user}" for user, key in then if (user, key) not in now]:
         named = clean_line(first_few(retired, MAX_NAMED), 400)
-        notes.append(f"{node}: that system lets in SSH keys that were retired since: {named}")
+        notes.append(f"{node}: that system accepts SSH keys that have since been retired: {named}")
     ours = await asyncio.to_thread(public_half, host.target.key) if host.target.key else ""
     if (host.target.user, ours) in now.keys() - then.keys():
         if ("authorized_keys", ours) not in in_home:
@@ -38,7 +38,7 @@ async def key_notes(node: str, site: Site, running: str, earlier: str) -> list[s
             )
         elif can_unlock(site.inventory(), node):
             notes.append(
-                f"{node}: that system's initrd lacks ssh.key, so its disk may have to be opened on the console"
+                f"{node}: that system's initrd lacks ssh.key, so its disk may have to be unlocked on the console"
             )
     return notes
 

@@ -112,7 +112,7 @@ def back_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
         Step("check-why", "Record why it was rolled back", "journal", LIMIT, precondition=ONLY, case=Case.UNHEALTHY),
         Step(
             "read-answers",
-            "Check whether it lives",
+            "Check whether it is alive",
             boot_id,
             SILENCE + silence(method) + LIMIT,
             precondition=ONLY,
@@ -125,7 +125,7 @@ def back_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
             f"{ssh}OLD/bin/switch-to-configuration test; {ssh}nix-env -p {PROFILE} --switch-generation OLD",
             2.0 * trials.TRIAL_LIMIT,
             precondition=ONLY,
-            proof="it runs, and boots next",
+            proof="it is running, and boots next",
             effect=Effect.INTERRUPTS,
             repeatable=True,
             case=Case.UNHEALTHY,
@@ -144,7 +144,7 @@ def back_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
             f"{ssh}systemctl reboot",
             LIMIT,
             precondition=booted,
-            proof="another boot id",
+            proof="the boot id has changed",
             effect=Effect.STOPS_MACHINE,
             case=Case.UNHEALTHY,
         ),
@@ -282,7 +282,7 @@ async def _left_out(work: NodeWork, change: Change, reason: Reason, error: NodeF
         return LeftOutError(error.id, error.message, (*error.evidence, reason.message), error.remedy)
     if facts is not None and facts.running == change.old.running and work.history.begun("see-back"):
         work.update(after=f"{old} again")
-        text = f"{reason.message.rstrip('.')}. It runs {old} again, but {without_node(error.message, work.node)}"
+        text = f"{reason.message.rstrip('.')}. It is running {old} again, but {without_node(error.message, work.node)}"
     else:
         work.update(after="not known")
         text = f"{reason.message}; the rollback to {old} failed: {error.message}"
@@ -340,7 +340,7 @@ async def _reach(work: NodeWork, change: Change) -> bool:
     was_off = work.site.state(work.node).power.value is Power.OFF
     require_restartable(work, signs)
     if not work.is_planned("power-cycle"):
-        raise NodeFailedError("no-bmc", "it does not answer, and had no BMC when the operation started")
+        raise NodeFailedError("no-bmc", "it is not responding, and had no BMC when the operation started")
     before = work.recall("read-boot", str) or ""
     try:
         observe = partial(signs_of, work.node, work.site)
@@ -411,7 +411,7 @@ async def _delete_added(work: NodeWork, change: Change, old: Target) -> bool:
     own = [each for each in await read_history(host) if not each.profile and not change.new.number]
     if added := [each.number for each in own if each.system == change.new.system and each.number > old.number]:
         await ask_batch(host, (profile_argv(old), Required(delete_argv(added))), limit=LIMIT)
-        work.log(f"deleted generation {added[-1]}, which has got no boot entry")
+        work.log(f"deleted generation {added[-1]}, which has no boot entry")
     return bool(added)
 
 
@@ -438,7 +438,7 @@ async def _see_back(work: NodeWork, change: Change, reason: Reason) -> str:
         await activate(work, old.running, "test")
         facts = await observe_nixos(work.node, work.site)
     if facts.running != old.running:
-        text = f"{work.node} does not run the old system"
+        text = f"{work.node} is not running the old system"
         raise NodeFailedError("generation-drift", text, (f"{facts.running} instead of {old.running}",))
     settle = change.method.settle
     # A unit that fails only after a while gets that time on the old system, too.

@@ -67,8 +67,8 @@ def with_lock_notes(order: UpdateOrder, plans: tuple[NodePlan, ...]) -> tuple[No
     elif flake.generated and (
         0 < flake.packages_date < time.time() - OLD or all(plan.consequences.unchanged for plan in taking)
     ):
-        date = f" of {units.date(flake.packages_date)}" if flake.packages_date else ""
-        notes = [f"The flake is locked to its packages{date}. For newer ones, give --renew-lock (p in the dialog)"]
+        date = f" from {units.date(flake.packages_date)}" if flake.packages_date else ""
+        notes = [f"The flake is locked to packages{date}. For newer ones, add --renew-lock (p in the dialog)"]
     return tuple(replace(plan, notes=(*plan.notes, *notes)) if plan is taking[0] else plan for plan in plans)
 
 

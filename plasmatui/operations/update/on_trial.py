@@ -36,7 +36,7 @@ async def require_on_trial(work: NodeWork, change: Change, facts: SystemFacts | 
 def overtaken_error(work: NodeWork, facts: SystemFacts) -> NodeFailedError:
     return NodeFailedError(
         "generation-drift",
-        f"{work.node}: somebody else has given it another system meanwhile, so it was left alone",
-        (f"it runs {facts.running}, and boots {facts.next} next",),
+        f"{work.node}: someone else has deployed a different system in the meantime, so it was left alone",
+        (f"it is running {facts.running}, and boots {facts.next} next",),
         f"See `plasmatui generations {work.node}`. If that system is to stay, run `plasmatui undrain {work.node}`.",
     )

@@ -77,7 +77,7 @@ async def see_changes(
             boot_changes = parse_changes(parts)
             found = _compare(old.out, new.out)
         except (CommandError, OutputError) as error:
-            message = f"not known: {error}"
+            message = f"unknown: {error}"
         else:
             message = str(found)
             for change in found.packages[:MOST_LOGGED]:
@@ -158,7 +158,7 @@ class _Preview:
                 return plan
             built, options = await Nix(node, site, self._progress, flake_of(self._order)).build(SYSTEM, OPTIONS)
         except (CommandError, NodeFailedError, TimeoutError) as error:
-            effect = "so it is skipped" if self._order.keep_going else "which stops the update (see --keep-going)"
+            effect = "so it is skipped" if self._order.keep_going else "which will stop the update (see --keep-going)"
             self._note(node, f"DOES NOT BUILD, {effect}: {_reason(error, node)}")
             return plan
         finally:
@@ -185,7 +185,9 @@ class _Preview:
         state = await read_boot_state(plan.node, self._site, new, parts)
         plan = with_consequences(plan, self._method, state, self._contract, options)
         if self._method.leaves_alone(state.facts, state.changes, new):
-            self.details.setdefault(("nothing to change: it already runs the flake's system",), set()).add(plan.node)
+            self.details.setdefault(("nothing to change: it is already running the flake's system",), set()).add(
+                plan.node
+            )
             return replace(plan, consequences=replace(plan.consequences, restarts=(), packages=0, unchanged=True))
         if state.new_mark is Mark.REJECTED:
             self._note(plan.node, REJECTED_BEFORE)

@@ -56,7 +56,7 @@ async def ask_reboot_need(node: str, site: Site, *, after_command: bool = False)
     if need.answer is Reboot.YES and is_unfinished:
         # An upgrade that has failed halfway asks for a reboot too, and may have left a kernel without its initrd.
         doubt = "an earlier `reboot --run` may have left its work unfinished"
-        return RebootNeed(Reboot.UNKNOWN, f"{need.reason}, but {doubt}. To reboot it anyway, leave out --if-needed")
+        return RebootNeed(Reboot.UNKNOWN, f"{need.reason}, but {doubt}. To reboot it anyway, omit --if-needed")
     return need
 
 
@@ -67,7 +67,7 @@ def reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> RebootNeed:
         return RebootNeed(Reboot.YES, f"{SENTINEL} exists")
     if facts.kind is SystemKind.NIXOS:
         if facts.reboot_needed:
-            return RebootNeed(Reboot.YES, "its next boot has another kernel, initrd or kernel parameters")
+            return RebootNeed(Reboot.YES, "its next boot has a different kernel, initrd or kernel parameters")
         return RebootNeed(Reboot.NO, "it has booted the kernel, initrd and kernel parameters of its system")
     if needs_restarting.status != _NOT_FOUND:
         of_packages = _from_needs_restarting("needs-restarting", needs_restarting)
@@ -90,7 +90,7 @@ def _from_kernel(kernel: kernels.WaitingKernel) -> RebootNeed:
     if not kernel.has_initrd:
         answer, reason = Reboot.UNKNOWN, f"Linux {kernel.release} is installed, but /boot has no initrd for it"
     elif kernel.came_after_boot:
-        answer, reason = Reboot.YES, f"Linux {kernel.release} was installed after it has booted"
+        answer, reason = Reboot.YES, f"Linux {kernel.release} was installed after it booted"
     else:
         answer, reason = Reboot.UNKNOWN, f"it has booted Linux {kernel.running}, although it has {kernel.release}"
     return RebootNeed(answer, clean_line(reason, 300), has_newer_kernel=True)
@@ -114,5 +114,5 @@ def _from_zypper(ran: Completed) -> RebootNeed:
 
 
 def _failed(program: str, ran: Completed) -> RebootNeed:
-    failure = ": ".join((f"{program} ended with status {ran.status}", *last_lines(ran.err or ran.out)[-1:]))
+    failure = ": ".join((f"{program} exited with status {ran.status}", *last_lines(ran.err or ran.out)[-1:]))
     return RebootNeed(Reboot.UNKNOWN, clean_line(failure, 300))

@@ -103,7 +103,7 @@ def reboot_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
             f"{ssh}systemctl reboot",
             LIMIT,
             precondition=", and ".join(filter(None, (only, "the quorum guard still allows it"))),
-            proof="another boot id",
+            proof="the boot id has changed",
             effect=Effect.STOPS_MACHINE,
             case=case,
         ),
@@ -248,7 +248,7 @@ async def _check(work: NodeWork, change: Change) -> Subject:
             text = f"{work.node}: GRUB has not tried the new system. The machine may be booting from a copy of /boot"
             raise NodeFailedError("bootloader-failed", text, evidence)
         if await was_reset_by_watchdog(work):
-            text = f"{work.node} stopped in the trial boot of the new system, and its watchdog has reset it"
+            text = f"{work.node} stopped in the trial boot of the new system, and its watchdog reset it"
         else:
             text = f"{work.node} did not boot the new system, or restarted before that could be checked"
         raise NodeFailedError("generation-drift", text, (*evidence, *await lines_before_boot(work)))

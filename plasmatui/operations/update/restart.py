@@ -64,12 +64,19 @@ def steps(order: RebootOrder, node: str, site: Site) -> tuple[Step, ...]:
     ssh = f"ssh {node} "
     boot_id = f"{ssh}cat /proc/sys/kernel/random/boot_id"
     question = f"{ssh}ls {SENTINEL}; {ssh}needs-restarting -r; {ssh}realpath /run/booted-system/kernel ..."
-    ask = Step("check-reboot", "Ask whether it needs a reboot", question, 4 * LIMIT)
-    ask_again = Step("check-reboot-again", "Ask again, now that it is its turn", question, 4 * LIMIT)
+    ask = Step("check-reboot", "Check whether it needs a reboot", question, 4 * LIMIT)
+    ask_again = Step("check-reboot-again", "Check again, now that it is its turn", question, 4 * LIMIT)
     asks_first = order.if_needed and not order.run
     rebooting: tuple[Step, ...] = (
         Step("read-boot", "Read its boot id, to recognise the reboot", boot_id, LIMIT, phase=Phase.REBOOT),
-        Step("reboot", "Reboot", f"{ssh}systemctl reboot", LIMIT, proof="another boot id", effect=Effect.STOPS_MACHINE),
+        Step(
+            "reboot",
+            "Reboot",
+            f"{ssh}systemctl reboot",
+            LIMIT,
+            proof="the boot id has changed",
+            effect=Effect.STOPS_MACHINE,
+        ),
         Step("wait-system", "Watch the boot until it answers on SSH", boot_id, BACK_LIMIT),
     )
     check = Step("check-system", "Check that it booted the expected system", f"{ssh}realpath /run/booted-system", LIMIT)
@@ -79,7 +86,7 @@ def steps(order: RebootOrder, node: str, site: Site) -> tuple[Step, ...]:
     return (
         Step(
             "read-system",
-            "Read which system it runs, and which it boots next",
+            "Read which system is running, and which boots next",
             f"{ssh}realpath {PROFILE}",
             LIMIT,
             phase=Phase.PREPARE,
@@ -128,7 +135,7 @@ async def _look(order: RebootOrder, plan: NodePlan, site: Site) -> NodePlan:
     if need is not None and need.answer is Reboot.NO:
         return replace(plan, consequences=replace(plan.consequences, unchanged=True))
     other = (
-        f"{plan.node}: its next boot starts a different system from the one that runs now: "
+        f"{plan.node}: its next boot will start a different system from the one running now: "
         f"{facts.next.partition('-')[2]}"
     )
     notes = (*plan.notes, *((other,) if facts.next not in (facts.base, "") else ()))
@@ -139,7 +146,7 @@ async def _look(order: RebootOrder, plan: NodePlan, site: Site) -> NodePlan:
 
 
 def _cannot_tell(node: str, need: RebootNeed) -> NodeFailedError:
-    return NodeFailedError(CANNOT_TELL, f"{node} is not rebooted, because {need}")
+    return NodeFailedError(CANNOT_TELL, f"{node} will not be rebooted, because {need}")
 
 
 @does(RebootOrder, steps, bmc=False, look=look, waves=waves_of, on_system=True, canary=True)
@@ -196,7 +203,7 @@ async def _name_remaining_need(work: NodeWork) -> None:
     try:
         need = await ask_reboot_need(work.node, work.site, after_command=True)
     except CommandError as error:
-        work.log(f"It could not be asked whether it still needs a reboot: {error.message}")
+        work.log(f"Could not check whether it still needs a reboot: {error.message}")
         return
     if need.answer is Reboot.YES or need.has_newer_kernel:
         work.update(message=f"warning: it still needs a reboot: {need.reason}")

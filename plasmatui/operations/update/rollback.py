@@ -35,9 +35,9 @@ from plasmatui.operations.update.method import Method, Purpose, Target
 from plasmatui.operations.update.reboots import BACK_LIMIT
 
 _MARKS = {
-    Mark.GOOD: "it ran healthy",
+    Mark.GOOD: "it was healthy",
     Mark.NONE: "plasmatui has not checked its health",
-    Mark.UNTRIED: "it never ended its trial",
+    Mark.UNTRIED: "it never finished its trial",
     Mark.REJECTED: "it was REJECTED as unhealthy",
 }
 
@@ -134,7 +134,7 @@ async def _look(
     doubtful = bool(entry.profile) or entry.mark in (Mark.REJECTED, Mark.UNTRIED)
     notes = [chosen, *keys] if doubtful else keys
     if wrong:
-        notes.append(f"{node} is unhealthy, so it goes first and at once: {wrong[0].text}")
+        notes.append(f"{node} is unhealthy, so it will go first, without waiting: {wrong[0].text}")
     details = plan.details if doubtful else (*plan.details, chosen)
     plan = msgspec.structs.replace(plan, notes=(*plan.notes, *notes), details=details)
     method = _method(msgspec.structs.replace(order, unhealthy=(node,) if wrong else ()), node)

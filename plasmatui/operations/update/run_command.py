@@ -41,7 +41,7 @@ def command_steps(order: RebootOrder, node: str) -> tuple[Step, ...]:
     return (
         Step(
             "read-command-boot",
-            "Check that no earlier command still runs",
+            "Check that no earlier command is still running",
             f"{ssh}systemctl is-active {UNIT}",
             2 * LIMIT,
             phase=Phase.RUN,
@@ -56,7 +56,7 @@ def command_steps(order: RebootOrder, node: str) -> tuple[Step, ...]:
         ),
         Step(
             "wait-command",
-            f"Wait for the command and its children. After {units.duration(order.run_timeout)}, a person is asked",
+            f"Wait for the command and its children. After {units.duration(order.run_timeout)}, you will be asked",
             f"{ssh}cat /run/plasmatui-run-MARK/output.*",
             order.run_timeout + LIMIT,
         ),
@@ -141,7 +141,7 @@ class _Follower:
                 if reading.state is State.NOT_STARTED:
                     raise NodeFailedError(RUN_FAILED, f"{work.node}: the command could not be started, and has not run")
                 if reading.state is State.ENDED and reading.status != 0:
-                    text = f"{work.node}: the command ended with status {reading.status}, so the node was not rebooted"
+                    text = f"{work.node}: the command exited with status {reading.status}, so the node was not rebooted"
                     raise NodeFailedError(RUN_FAILED, text, tuple(self._last_lines))
                 if work.is_cancelled and not self._has_asked_after_cancel:
                     await self._hold("The operation was cancelled, and a command is never interrupted.")
@@ -152,7 +152,7 @@ class _Follower:
                 elif time.monotonic() >= self._deadline:
                     await self._hold(f"The time limit of {units.duration(self._timeout)} has passed.")
                 poll.interval = INTERVAL if reading.output.lines else min(MAX_INTERVAL, INTERVAL + poll.elapsed / 10)
-        return "it ended with status 0"
+        return "it exited with status 0"
 
     async def _read(self) -> Reading:
         """A command may restart sshd or the network. While the node does not answer, it is taken to run on."""
@@ -167,7 +167,7 @@ class _Follower:
         await self._log(reading)
         if reading.children and not self._children:
             names = name_children(reading.children)
-            work.log(f"The command has ended with status {reading.status}. Its children run on: {names}")
+            work.log(f"The command exited with status {reading.status}. Its children are still running: {names}")
         self._children, self._status = reading.children, reading.status
         work.progress(self._progress(reading))
         return reading
@@ -191,7 +191,7 @@ class _Follower:
 
     def _progress(self, reading: Reading) -> str:
         if reading.children:
-            return f"waits for the command's children: {name_children(reading.children)}"
+            return f"waiting for the command's children: {name_children(reading.children)}"
         last_line = self._last_lines[-1] if self._last_lines else "it has printed nothing yet"
         return _as_last_drawn(reading.output.unfinished) or last_line
 
@@ -199,13 +199,13 @@ class _Follower:
         work = self._work
         work.keep(START, True)  # a restarted engine must not go on without the answer
         danger = "The command may be writing firmware"
-        answers = {WAIT: "wait for the command's end, and then finish this node"}
+        answers = {WAIT: "wait for the command to exit, and then finish this node"}
         if self._children:
             danger = (
-                f"The command exited with status {self._status}, "
-                f"but its children still run, and may be writing firmware: {name_children(self._children)}"
+                f"The command exited with status {self._status}, but its children are still running, and may be "
+                f"writing firmware: {name_children(self._children)}"
             )
-            answers[DONE] = "go on although a reboot kills them"
+            answers[DONE] = "continue, even though a reboot will kill them"
         answer = await work.ask(f"{work.node}: {why} {danger}", answers | _LEAVE)
         work.keep(START, False)
         if answer == STOP:
@@ -217,16 +217,16 @@ class _Follower:
     async def _ask_about_outcome(self) -> str:
         work = self._work
         question = f"{work.node}: the command has left no exit status, because it was killed or the node restarted"
-        if await work.ask(question, {DONE: "treat it as successful, and go on", **_LEAVE}) == STOP:
-            raise self._left("it is not known whether the command has finished")
-        return "a person answered that it has succeeded"
+        if await work.ask(question, {DONE: "treat it as successful, and continue", **_LEAVE}) == STOP:
+            raise self._left("it is unknown whether the command has finished")
+        return "the operator answered that it has succeeded"
 
     def _left_running(self) -> NodeFailedError:
         if not self._children:
-            return self._left("the command was left to itself, and may still run")
+            return self._left("the command was not stopped, and may still be running")
         names = name_children(self._children)
         if self._status != 0:
-            return self._left(f"the command ended with status {self._status}, and left {names} running")
+            return self._left(f"the command exited with status {self._status}, and left {names} running")
         return self._left(f"the command succeeded, but left {names} running", RUN_LEFT_PROCESSES)
 
     def _left(self, why: str, error: str = RUN_UNFINISHED) -> NodeFailedError:

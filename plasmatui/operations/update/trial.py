@@ -79,7 +79,7 @@ def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
     return (
         Step(
             "arm",
-            f"Set automatic rollback: the old system comes back if SSH does not answer within {method.confirm} s "
+            f"Arm automatic rollback: the old system comes back if SSH does not answer within {method.confirm} s "
             "after the activation",
             f"{ssh}systemd-run --unit={back} --on-active={trials.ARM_DELAY} --property=After={trial} "
             f"--property='ExecStartPre=sleep {method.confirm}' OLD/bin/switch-to-configuration test",
@@ -129,7 +129,9 @@ async def try_new(work: NodeWork, change: Change) -> None:
         except NodeFailedError:
             if not work.site.stood_still(begin) or not await _went_back(work, change):
                 raise
-            work.log("the node rolled back while this host was suspended or paused, so the new system is tried again")
+            work.log(
+                "the node rolled back while this host was suspended or paused, so the new system will be tried again"
+            )
 
 
 async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
@@ -143,7 +145,7 @@ async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
         message = f"left to the health gate: {', '.join(outcome.units)}" if outcome.units else why
         work.keep("test", LiveTrial(why, outcome.unstarted, outcome.warning), message=message)
     if not_live(work):
-        work.skip("see-ssh", "it runs its old system")
+        work.skip("see-ssh", "it is running its old system")
     elif work.history.was_done("disarm"):  # it may be rebooting
         work.done_before("see-ssh")
     else:
@@ -169,7 +171,7 @@ async def _void(work: NodeWork, change: Change) -> None:
         return
     went_back = await _went_back(work, change)  # for a silent node, the steps wait
     if went_back and armed.result is not None:
-        work.log("the node rolled back while no engine ran, so the new system is tried again")
+        work.log("the node rolled back while no engine was running, so the new system will be tried again")
         work.history.forget("arm", "test")
 
 
@@ -222,11 +224,11 @@ async def _answers(work: NodeWork, change: Change) -> None:
             await host.wait_up(silence(change.method), on_try=lambda each: work.progress(f"SSH: {each.reason}"))
             state = await _settled(work)
     except CommandError as error:
-        text = f"{work.node} does not answer on SSH since the new system was activated: {error.message}"
+        text = f"{work.node} has not answered on SSH since the new system was activated: {error.message}"
         raise NodeFailedError("ssh-lost", text, (error.message,)) from error
     if state.running == change.old.running != change.runs and not on_trial(work, change).was_reset(state):
         seconds = f"{change.method.confirm} to {trials.ARM_DELAY + change.method.confirm} s"
-        text = f"{work.node} did not answer on SSH with the new system, and rolled back by itself {seconds} later"
+        text = f"{work.node} did not answer on SSH with the new system, and rolled back automatically {seconds} later"
         raise NodeFailedError("ssh-lost", text)
     await require_on_trial(work, change, state)
 
@@ -237,11 +239,11 @@ async def _settled(work: NodeWork) -> SystemFacts:
     async for _ in Polls(PACE):
         trial, back, facts = await ask_batch(system(work), programs, limit=LIMIT)
         if _runs(trial):
-            work.progress("the activation still runs")
+            work.progress("the activation is still running")
         elif is_silent(trial) or is_silent(back):
             work.progress("systemd does not answer; an activation may be restarting it")
         elif back.status != 0:
-            work.progress("it rolls back by itself")
+            work.progress("it is rolling back automatically")
         else:
             break
     return nixos_facts(work.node, work.site, facts)
@@ -266,7 +268,7 @@ async def _disarm(work: NodeWork, *then: Required) -> None:
         *then,
     )
     if (await ask_batch(system(work), programs, limit=LIMIT))[0].status != 0:
-        raise NodeFailedError("ssh-lost", f"{work.node}: it is already rolling back to the old system by itself")
+        raise NodeFailedError("ssh-lost", f"{work.node}: it is already rolling back to the old system automatically")
 
 
 async def disarm(work: NodeWork) -> None:

@@ -46,7 +46,7 @@ def steps(order: UpdateOrder, node: str, site: Site) -> tuple[Step, ...]:
     return (
         Step(
             "read-system",
-            "Read which system it runs, and which it boots next",
+            "Read which system is running, and which boots next",
             f"ssh {node} realpath /run/current-system/init",
             LIMIT,
         ),
@@ -85,7 +85,7 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
         return NodePlan(plan.node, skipped=error.message, cause=error.id)
     runs = f"generation {facts.generation}" if facts.base == facts.profile else "a system outside its profile"
     kept = f", specialisation {facts.specialisation}, which is kept" if facts.specialisation else ""
-    note = f"{plan.node}: runs {runs} ({facts.version or facts.base.partition('-')[2]}{kept})"
+    note = f"{plan.node}: running {runs} ({facts.version or facts.base.partition('-')[2]}{kept})"
     consequences = msgspec.structs.replace(plan.consequences, generation=facts.generation)
     return msgspec.structs.replace(plan, details=(*plan.details, note), consequences=consequences)
 
@@ -177,5 +177,5 @@ def _ends_unchanged(work: NodeWork, order: UpdateOrder, state: BootState | None,
     """Whether the node has nothing to change. If so, say that in its record."""
     if state is None or not _method(order).leaves_alone(state.facts, state.changes, target.system):
         return False
-    work.update(after=f"generation {state.facts.generation}", message="it runs this system already", wave=0)
+    work.update(after=f"generation {state.facts.generation}", message="it is already running this system", wave=0)
     return True

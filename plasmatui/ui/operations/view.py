@@ -279,7 +279,7 @@ class OperationsView(View):
 
     def _title(self, node: NodeRecord, phase: Phase | None) -> list[Part]:
         """Return the top border of the cell. It is a line of its own, so that its keys can be clicked."""
-        words: list[Part] = [(f" {node.node} ", "bold"), (f"{phase} " if phase else "", "")]
+        words: list[Part] = [(f" {node.node} ", "bold"), (f"{phase.label} " if phase else "", "")]
         return [("╭", BORDER), *title_parts(words, self._keys(), self.inner_width), ("╮", BORDER)]
 
     def _keys(self) -> list[Part]:

@@ -91,7 +91,7 @@ def test_equal_nodes_are_named_together_and_each_no_has_its_fix():
     found = summary(
         {"n1": (yes, yes), "n2": (silent, yes), "n3": (unarmed, silent), "n4": (unarmed, yes), "n5": (unarmed, locked)}
     )
-    assert found.reason == "n[3-4]: no (unarmed); n5: no (unarmed, and locked); n2: not known (silent); n1: yes"
+    assert found.reason == "n[3-4]: no (unarmed); n5: no (unarmed, and locked); n2: unknown (silent); n1: yes"
     assert found.fix == "n[3-5]: arm it; n5: enrol it"
     assert (found.state, found.nodes) == ("warning", ("n3", "n4", "n5", "n2"))
 

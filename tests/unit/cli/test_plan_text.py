@@ -64,7 +64,11 @@ def test_shortened_plan_names_every_disk_that_is_erased():
 @pytest.mark.parametrize("steps", [False, True])
 def test_plan_says_nothing_twice(steps):
     text = "\n".join(shown(update_of(1), steps=steps))
-    assert [text.count(words) for words in ("It reboots", "returns to generation 1", "linux 6.12.41")] == [1, 1, 1]
+    assert [text.count(words) for words in ("It will reboot", "will roll back to generation 1", "linux 6.12.41")] == [
+        1,
+        1,
+        1,
+    ]
 
 
 @pytest.mark.parametrize("units", [None, ("nginx",), ("app", "db", "nginx")])

@@ -29,5 +29,5 @@ async def test_disk_that_is_too_small_for_the_layout_is_not_wiped(monkeypatch):
 
 async def test_installed_system_is_not_wiped_as_if_it_were_the_installer():
     host = Mock(run=AsyncMock(return_value=Completed(0, b'ID=nixos\nPRETTY_NAME="NixOS 25.11"\n')))
-    with pytest.raises(NodeFailedError, match="runs no NixOS installer"):
+    with pytest.raises(NodeFailedError, match="is not running a NixOS installer"):
         await disks._check_installer("n1", host, Mock())

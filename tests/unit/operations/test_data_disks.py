@@ -83,7 +83,7 @@ async def test_data_without_a_signature_stops_the_installation(machine, offset):
     machine.write("sdb", offset)
     plan = await machine.plan()
     assert "not known to be blank" in plan.asks
-    assert not any("are kept" in note for note in plan.notes)
+    assert not any("will be kept" in note for note in plan.notes)
     with pytest.raises(NodeLeftError, match=r"nothing was wiped.*blkdiscard"):
         await machine.check()
     machine.answer = "format"
@@ -143,7 +143,7 @@ async def test_partition_without_a_signature_is_checked_too(machine):
 
 
 async def test_plan_for_a_machine_that_is_off_says_that_a_blank_disk_is_formatted(machine):
-    assert "One that is blank is formatted" in (await machine.plan(None)).notes[0]
+    assert "Blank ones will be formatted" in (await machine.plan(None)).notes[0]
 
 
 @pytest.mark.parametrize(

@@ -221,7 +221,7 @@ def jobs(*states):
         ([LOST], "off", NodeFailedError, "the machine is off"),
         ([LOST], "", CommandError, "leave the power on"),
         ([LOST], "cancel", NodeLeftError, "may still be running"),
-        ([jobs("erased", "running"), jobs("erased", "stopped")], "cancel", NodeLeftError, "erased only in part"),
+        ([jobs("erased", "running"), jobs("erased", "stopped")], "cancel", NodeLeftError, "only partly erased"),
         ([jobs("failed", "stopped")], "cancel", NodeFailedError, "2 of 2 disks could not be erased"),
         ([jobs("erased", "running")], "cancel", NodeLeftError, "Leave the power on"),
     ],

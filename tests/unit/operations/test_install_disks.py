@@ -42,7 +42,7 @@ async def test_a_name_that_may_change_has_a_better_one(
     found, notes = await disks.installer_disks(("n1"), SimpleNamespace(inventory=lambda: inventory))  # type: ignore[arg-type]
     assert [disk.name for disk in found] == [named]
     assert found[0].health.summary == "unknown (smartctl is not installed)"
-    assert [f"replace {named} by {better}" in note for note in notes] == [True] * bool(better)
+    assert [f"replace {named} with {better}" in note for note in notes] == [True] * bool(better)
 
 
 async def test_layout_that_asks_for_a_passphrase_is_refused() -> None:

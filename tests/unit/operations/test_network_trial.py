@@ -49,7 +49,7 @@ async def test_trial_ends_without_an_error(states, result):
     [
         ("none applying - restoring restored", "No login got through"),
         ("none trying - - restored", "No login got through"),
-        ("none trying trying - none", "has restarted"),
+        ("none trying trying - none", "restarted"),
         ("none trying trying -", "does not answer after the trial"),
     ],
 )

@@ -27,6 +27,6 @@ async def test_a_node_that_another_engine_works_on_stays_left_out() -> None:
 
 def test_a_node_that_is_being_installed_is_left_out_because_of_that() -> None:
     strange = NodePlan("node08", skipped="node08: its host key is unknown")
-    assert in_use(strange, waiting("node08", 8)).skipped.startswith("node08: operation 8 works on it. ")
+    assert in_use(strange, waiting("node08", 8)).skipped.startswith("node08: operation 8 is running on it. ")
     free = NodePlan("node07", skipped="node07: connection refused")
     assert in_use(free, Claim()) is free

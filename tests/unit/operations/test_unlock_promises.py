@@ -126,9 +126,9 @@ async def unlocking(node, seconds=22, prompted=None):
         pytest.param({}, initrd.NOT_ASKED, 0, 0, "", id="nothing asks"),
         pytest.param({}, ConnectError("", "", Why.HOST_KEY), 0, 0, "no passphrase was sent", id="an impostor"),
         pytest.param({}, CommandError("ssh-lost", "it broke"), 0, 0, "it broke", id="a lost connection"),
-        pytest.param({}, 0, initrd.REJECTED, 1, "does not open the disk", id="a wrong key is sent once"),
+        pytest.param({}, 0, initrd.REJECTED, 1, "does not unlock the disk", id="a wrong key is sent once"),
         pytest.param({}, 0, initrd.NOT_ASKED, 5, "", id="somebody else was quicker"),
-        pytest.param({}, 0, 1, 5, "ended with status 1", id="the program fails"),
+        pytest.param({}, 0, 1, 5, "exited with status 1", id="the program fails"),
     ],
 )
 async def test_when_the_passphrase_is_sent(node, monkeypatch, tmp_path, files, asks, status, sent, failure):
@@ -183,7 +183,7 @@ LUKS = {"secrets": "", "profile": "disk_layout: luks"}
         pytest.param(LUKS, {}, {"prompt": "Passphrase:"}, 30, "Passphrase:", id="a prompt that nothing answers"),
         pytest.param({}, {"status": 1}, {"prompt": "Passphrase:"}, 180, "Unlocking failed", id="unlocking gets time"),
         pytest.param({**LUKS, "more": HOOK}, {}, {"prompt": "Passphrase:"}, 180, "Passphrase:", id="so does a hook"),
-        pytest.param({}, {"status": initrd.REJECTED}, None, 30, "does not open", id="a wrong key, and no console"),
+        pytest.param({}, {"status": initrd.REJECTED}, None, 30, "does not unlock", id="a wrong key, and no console"),
         pytest.param(LUKS, {}, None, 200, "may be waiting", id="encrypted, and no console"),
         pytest.param({}, {"asks": initrd.NOT_ASKED}, None, 200, "may be waiting", id="it has keys, and no console"),
         pytest.param(LUKS, {}, {"number": 1}, 200, "may be waiting", id="the console shows the boot before"),

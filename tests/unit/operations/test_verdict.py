@@ -45,7 +45,7 @@ def test_services_of_the_profile_are_required(before, after, passes):
     assert (not problems(sample(*after), baseline([sample(*each) for each in before]))) is passes
 
 
-@pytest.mark.parametrize(("unit", "words"), [("failed", "app does not run"), ("active", "app does not answer")])
+@pytest.mark.parametrize(("unit", "words"), [("failed", "app is not running"), ("active", "app does not answer")])
 def test_a_silent_service_is_named_with_what_it_does(unit, words):
     [problem] = problems(sample(SILENT, unit), baseline([sample(OK, "active")]))
     assert problem.text.startswith(words)
