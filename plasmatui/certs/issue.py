@@ -123,11 +123,11 @@ def _authority(inventory: Inventory, directory: Path) -> Certificate | None:
         if not is_there(place / CA_KEY):
             raise IssueError(f"{place / CA_KEY} is missing. Put the key of the CA {found.subject} there")
         if not found.authority:
-            raise IssueError(f"{place / CA_CERT}: {found.subject} is no CA; put the CA's certificate there")
+            raise IssueError(f"{place / CA_CERT}: {found.subject} is not a CA; put the CA's certificate there")
         return found
     if named:
         raise IssueError(
-            f"there is a CA already, {inventory.ca} (cluster.ca). Copy it to {place / CA_CERT} and its key to "
+            f"there is already a CA, {inventory.ca} (cluster.ca). Copy it to {place / CA_CERT} and its key to "
             f"{place / CA_KEY}, or issue the certificates on the host that has its key"
         )
     return None

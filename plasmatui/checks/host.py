@@ -89,7 +89,7 @@ async def disks(context: Context) -> Found:
             return Found(
                 WARNING,
                 "no disk is named, so it cannot be installed",
-                "add `disks:` to the node. `plasmatui setup flake` does that for a node that runs the installer",
+                "add `disks:` to the node. `plasmatui setup flake` does that for a node that is running the installer",
             )
         odd = [name for name in names if not re.match(r"/dev/disk/by-(id|path|vdev)/", name)]
         if odd:

@@ -105,7 +105,7 @@ _REFUSALS: Final = (
     _Refusal(
         re.compile(r"already (?:a )?member|already exists|duplicate", re.IGNORECASE),
         "join-refused",
-        "the cluster has a member of this name already",
+        "the cluster already has a member of this name",
         "Remove the old member first, then restart {group}-cluster-join.service on the node.",
         documented=False,
     ),

@@ -52,7 +52,7 @@ class Verdict:
     @property
     def reason(self) -> str:
         """The reasons and the advice as one text, without a final period."""
-        return ". ".join(filter(None, (*merged(self.reasons), self.advice))) or "no voter of a raft group is concerned"
+        return ". ".join(filter(None, (*merged(self.reasons), self.advice))) or "no voter of a raft group is affected"
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -288,7 +288,7 @@ def _condition(group: RaftGroup, member: Member) -> str:
 def _warnings(group: RaftGroup, targets: frozenset[str]) -> tuple[str, ...]:
     found = []
     if group.leader_node in targets:
-        found.append(f"{group.leader_node} leads, so another leader will be elected")
+        found.append(f"{group.leader_node} is the leader, so a new one will be elected")
     if not group.leader:
         found.append("no leader is known")
     if group.disagreement:

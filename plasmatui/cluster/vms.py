@@ -349,4 +349,4 @@ def judge_migration(told: VmList, vm: str, source: str, target: str) -> Migratio
         return MigrationState(Migration.FAILED, f"{vm} runs on {found.node}, not on {target}", found)
     if not found.node:
         return MigrationState(Migration.UNKNOWN, f"{vm}: no node's VM list says where it runs", found)
-    return MigrationState(Migration.RUNNING, f"{vm} still runs on {source}", found)
+    return MigrationState(Migration.RUNNING, f"{vm} is still running on {source}", found)

@@ -116,8 +116,8 @@ class EtcdCoordinator:
         if holder.engine in self._session.view.engines:
             return f"{text}. To free it, run `plasmatui ops cancel {holder.operation} {node}` on {holder.host}"
         return (
-            f"{text}, whose engine does not answer. If {holder.host} is gone for good, run `plasmatui unlock {node} "
-            "--break-lock`"
+            f"{text}, whose engine does not answer. If {holder.host} is permanently gone, run `plasmatui unlock "
+            f"{node} --break-lock`"
         )
 
     # --- the engine's life ----------------------------------------------------------------------------------------

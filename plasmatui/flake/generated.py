@@ -170,7 +170,7 @@ def generate_again(
     lacks_records = not all(text_of(directory / path) for path in _record_paths(draft))
     copies = _save(inventory, draft, changes)
     if replaced:
-        notes.append(f"The flake was generated again: {_some(replaced)}.")
+        notes.append(f"The flake was regenerated: {_some(replaced)}.")
     if copies:
         notes.append(f"The former texts are kept as {_some(copies)}.")
     if "flake.nix" in replaced:

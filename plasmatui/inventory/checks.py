@@ -86,7 +86,7 @@ def _duplicate_macs(inventory: Inventory, places: Places, problems: Problems) ->
             owner = owners.setdefault(mac, name)
             if owner != name:
                 at = place_of(places, "nodes", name, "mac", mac)
-                problems.error(at, f"{name}: found the MAC {mac}, which {owner} has already, expected another")
+                problems.error(at, f"{name}: found the MAC {mac}, which {owner} already has, expected another")
 
 
 def _duplicate_addresses(inventory: Inventory, places: Places, problems: Problems) -> None:
@@ -203,7 +203,7 @@ def _ssh(inventory: Inventory, places: Places, problems: Problems) -> None:
         owner = owners.setdefault((entry.address, port, entry.jump or inventory.ssh.jump), name)
         if owner != name:
             message = (
-                f"{name}: found ssh.address {entry.address} port {port}, which {owner} has already, expected another"
+                f"{name}: found ssh.address {entry.address} port {port}, which {owner} already has, expected another"
             )
             problems.error(place_of(places, "nodes", name, "ssh"), message)
     if inventory.ssh.host_keys == "accept-new":
@@ -286,7 +286,7 @@ def _interfaces(inventory: Inventory, places: Places, problems: Problems) -> Non
             for address in (each.ip for each in interface.addresses if not each.ip.is_link_local):
                 owner = owners.setdefault(str(address), name)
                 if owner != name:  # two hosters may use the same private network
-                    problems.warning(at, f"{name}: found the address {address}, which {owner} has already")
+                    problems.warning(at, f"{name}: found the address {address}, which {owner} already has")
     wrong.report()
 
 
@@ -433,7 +433,7 @@ def credentials(inventory: Inventory, places: Places, problems: Problems) -> Non
         elif password == "" and bmc.password.literal is None:
             gathered.add(at, f"the BMC's password {bmc.password.origin} is empty", name)
         elif not bmc.username:
-            gathered.add(at, "the BMC's user is not given, expected username: here or in bmc_defaults", name)
+            gathered.add(at, "the BMC's user is not set, expected username: here or in bmc_defaults", name)
         elif password is not None and (bmc.username.lower(), password) in VENDOR_LOGINS:
             gathered.add(at, f"the BMC's user {bmc.username} still has the vendor's default password", name)
         if bmc.driver == "redfish" and not bmc.tls:

@@ -23,7 +23,7 @@ def misspelt(words: tuple[str, ...]) -> str:
         near = [each for each in _NAMES if sorted(each) == sorted(name)]
         near += difflib.get_close_matches(name, _NAMES, n=1, cutoff=0.8)
         if meant := _MEANT.get(name) or next(iter(near), ""):
-            return f"found {found[0]}, which is no placeholder; did you mean {{{meant}}}?"
+            return f"found {found[0]}, which is not a placeholder; did you mean {{{meant}}}?"
     return ""
 
 

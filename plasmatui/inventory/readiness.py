@@ -38,7 +38,7 @@ def operations(inventory: Inventory, places: Places, problems: Problems) -> None
     if not inventory.ca and inventory.uses_tls:
         problems.warning(
             place_of(places, "cluster"),
-            "cluster.ca is not given: services are checked against the system's CAs, which rarely sign a cluster's "
+            "cluster.ca is not set: services are checked against the system's CAs, which rarely sign a cluster's "
             "certificates",
         )
     _ssh_key(inventory, places, problems)
@@ -59,7 +59,7 @@ def _secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
     if not inventory.secrets and (inventory.uses_tls or not key_store(inventory.path)):
         problems.warning(
             place_of(places, "flake"),
-            "secrets is not given: nodes are installed without certificates, and their host keys are not known before "
+            "secrets is not set: nodes are installed without certificates, and their host keys are unknown before "
             "they boot",
         )
     missing = Gathered(problems, "warning")
@@ -76,7 +76,7 @@ def _disks(inventory: Inventory, places: Places, problems: Problems) -> None:
     missing = Gathered(problems, "warning")
     for name, node in inventory.nodes.items():
         if not node.disks:
-            missing.add(place_of(places, "nodes", name), "disks are not given, so it cannot be installed", name)
+            missing.add(place_of(places, "nodes", name), "disks are not set, so it cannot be installed", name)
     missing.report()
 
 
@@ -86,7 +86,8 @@ def _ssh_key(inventory: Inventory, places: Places, problems: Problems) -> None:
         own = inventory.ssh.config not in ("", "none") or any(entry.key for entry in inventory.ssh_entries.values())
         if not (own or os.environ.get("SSH_AUTH_SOCK") or any(Path(os.path.expanduser("~/.ssh")).glob("id_*"))):
             problems.warning(
-                place_of(places, "ssh"), "ssh.key is not given and no SSH agent runs here: nodes cannot be logged in to"
+                place_of(places, "ssh"),
+                "ssh.key is not set and no SSH agent is running, so plasmatui cannot log in to nodes",
             )
     elif not os.access(Path(os.path.expanduser(key)), os.R_OK):
         problems.warning(place_of(places, "ssh", "key"), f"ssh.key: {key} cannot be read here")

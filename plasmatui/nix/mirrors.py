@@ -174,12 +174,12 @@ def _array_fault(array: re.Match[str], details: str, names: DiskNames) -> PartFa
     count = _COUNT.search(details)
     if state != "active":
         lacking = _STOPPED
-        text = f"{device} is {state}; what is left is {left or 'not known'}"
+        text = f"{device} is {state}; what is left is {left or 'unknown'}"
     elif count is not None and int(count[2]) < int(count[1]):
         lacking = int(count[1]) - int(count[2])
         rebuilt = _REBUILT.search(details)
         text = f"{device} ({level or 'md'}) has {count[2]} of {count[1]} disks"
-        text += f" and is being rebuilt, {rebuilt[1]}" if rebuilt else f"; what is left is {left or 'not known'}"
+        text += f" and is being rebuilt, {rebuilt[1]}" if rebuilt else f"; what is left is {left or 'unknown'}"
     else:
         return None
     return _fault(Part(names.array(device), PartKind.ARRAY, lacking, label=device[:80]), text)
@@ -319,5 +319,5 @@ def _lacking_disks(array: str, devices: list[tuple[str, str]], total: int, names
         else:
             text += f"; disk {number} ({former[0]}) is missing"
             serials.append(names.part(array, former[0]).serial)
-    text += f"; what is left is {', '.join(map(names.describe, left)) or 'not known'}"
+    text += f"; what is left is {', '.join(map(names.describe, left)) or 'unknown'}"
     return _fault(Part(array, PartKind.ARRAY, total - len(left), serial=", ".join(filter(None, serials))), text)

@@ -74,7 +74,9 @@ def _read(root: Path, inventory: Inventory | None) -> Files:
                 if stat.S_ISDIR(info.st_mode):
                     todo.append(path)
                 elif not stat.S_ISREG(info.st_mode):
-                    raise SecretsError((f"{clean_line(str(path), 300)} is no plain file; put the file itself there",))
+                    raise SecretsError(
+                        (f"{clean_line(str(path), 300)} is not a plain file; put the file itself there",)
+                    )
                 content = path.read_bytes() if stat.S_ISREG(info.st_mode) else None
                 files[f"/{path.relative_to(root)}"] = File(info.st_mode & 0o777, content)
     except OSError as error:

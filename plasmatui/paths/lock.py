@@ -106,7 +106,7 @@ def runs_already(other: Holder, lock: Path) -> str:
         )
     return (
         f"the engine for this inventory runs on another host with the same state directory ({other}): use plasmatui "
-        f"there, or end it there with plasmatui engine stop; if {other.host} is gone for good, remove {lock}"
+        f"there, or end it there with plasmatui engine stop; if {other.host} is permanently gone, remove {lock}"
     )
 
 

@@ -156,7 +156,7 @@ class Judge(asyncssh.SSHClient):
             return ConnectError("ssh-refused", f"{where}{self._forbidden}", Why.UNKNOWN_KEY, lasting=True)
         if self.in_installer and self.known[0]:
             node = self._target.node
-            message = f"{node} runs the installer, not its own system. `plasmatui ssh {node}` opens a shell there"
+            message = f"{node} is running the installer, not its own system. `plasmatui ssh {node}` opens a shell there"
             return ConnectError("ssh-hostkey-changed", message, Why.HOST_KEY, lasting=True)
         if self._bad_certificate and not self.known[0]:
             message = f"{where}has a certificate that is not valid: {clean_line(self._bad_certificate, 200)}"

@@ -105,7 +105,7 @@ async def test_near_miss_of_a_placeholder_is_run_with_a_warning(site, command, w
     code, output = await command("run own n1 -y")
     assert code == 0
     assert "inventory.yaml:5:" in output
-    assert "which is no placeholder; did you mean {" in output
+    assert "which is not a placeholder; did you mean {" in output
     assert f"{word}\n" in (await command("ops log 1 n1"))[1]
 
 

@@ -89,7 +89,7 @@ class PendingPlans:
             return wire.Done()
         self.supersede(planning.request.order, planning.request.nodes, by=session.id.user)
         if len(self._kept) >= MOST:
-            raise ProblemError("refused", f"{MOST} plans are pending already. Confirm or cancel one of them first.")
+            raise ProblemError("refused", f"{MOST} plans are already pending. Confirm or cancel one of them first.")
         number = next(self._numbers)
         self._kept[number], planning.kept = planning, True
         planning.show = lambda text: self._update(number, progress=text)

@@ -109,7 +109,7 @@ class Editor:
             return
         for name, values in added.items():
             if name in self._reading.inventory.nodes:
-                raise EditError(f"{name} is in the inventory already")
+                raise EditError(f"{name} is already in the inventory")
             for field in values:
                 _known_key(field)
         top = self._top()

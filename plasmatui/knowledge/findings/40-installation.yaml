@@ -112,7 +112,7 @@ findings:
       `vgreduce`, `zpool detach`, `btrfs device remove`).
     seen: A disk that is kept shares a group with a wiped disk, or the layout also uses its group's name.
     example:
-      - 'node07: The disk /dev/sdb (WDC (A1) 960 GB) is not to be wiped. But it belongs to the volume group pve, which also lies on /dev/sda.'
+      - 'node07: The disk /dev/sdb (WDC (A1) 960 GB) is not to be wiped. But it belongs to the volume group pve, which is also on /dev/sda.'
 
   - id: install-card-unused
     severity: error

@@ -65,7 +65,7 @@ def _warnings(order: Order, nodes: Sequence[str], inventory: Inventory) -> dict[
         fingerprint, active = certificate_fingerprint(key), store.active()
         signers = {each.name: each.manifest.signed_by for each in store.versions() if each.manifest is not None}
     except StoreError as error:
-        return dict.fromkeys(nodes, f"Secure Boot is on, and it is not known whether the image is signed: {error}")
+        return dict.fromkeys(nodes, f"Secure Boot is on, and it is unknown whether the image is signed: {error}")
 
     chosen = getattr(order, "netboot", "")
 

@@ -30,7 +30,7 @@ def choose_mode(proxy: bool | None, kept: Mode | None, found: Survey) -> tuple[M
         faults.append(Fault("boot-servers-second-dhcp", cause, remedy, warning=True))
     if mode is Mode.PROXY and not others and proxy is None:
         cause = f"The DHCP server that gave out addresses on {card} does not answer."
-        remedy = "If it is gone for good, set pxe.proxy: false in the inventory."
+        remedy = "If it is permanently gone, set pxe.proxy: false in the inventory."
         faults.append(Fault("boot-servers-no-router", cause, remedy, warning=True))
     if (offer := next((offer for offer in found.offers or () if offer.boot_file), None)) is not None:
         cause = f"{offer.server} also tells machines on {card} what to boot: {offer.boot_file}."

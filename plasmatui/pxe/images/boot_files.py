@@ -66,7 +66,7 @@ def read_kernel(file: BinaryIO, size: int) -> Kernel:
         end = max(end, (sectors + 1) * 512 + max(0, paragraphs * 16 - 15))  # the last 16 bytes may be incomplete
         kernel = Kernel("x86_64", machine == 0x8664)
     else:
-        raise ImageError(f"it is no Linux kernel: neither a bzImage nor an arm64 Image, but {_looks_like(head)}")
+        raise ImageError(f"it is not a Linux kernel: neither a bzImage nor an arm64 Image, but {_looks_like(head)}")
     if size < end:
         raise ImageError(f"it is cut off: it should have {end} bytes, but has {size}")
     return kernel

@@ -138,7 +138,7 @@ class _Found:
         with open(path, "rb") as file:
             text = file.read(1 << 20).decode("utf-8", "replace")
         if not text.startswith("#!ipxe"):
-            raise ImageError("it is no iPXE script: it does not begin with #!ipxe")
+            raise ImageError("it is not an iPXE script: it does not begin with #!ipxe")
         try:
             self.netboot = parse_netboot(text)
         except NetbootError as error:

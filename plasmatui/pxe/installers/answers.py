@@ -123,7 +123,7 @@ def _values(
     """Return the values that are no secrets. Empty ones are left out, so that using them is an error."""
     node, pxe = inventory.nodes[name], inventory.pxe
     if pxe.server is None:
-        raise AnswersError("pxe.server is not given: installers fetch their answers from that address")
+        raise AnswersError("pxe.server is not set: installers fetch their answers from that address")
     login = inventory.ssh_entries.get(name, SshEntry())
     server = f"http://{pxe.server}:{pxe.http_port}"
     directory = f"{server}{ROUTE}/{name}/{token}/"

@@ -236,7 +236,7 @@ def _names(inventory: Inventory, site: Site, places: Places, problems: Problems)
             place_of(places, "pxe", "loaders"), "pxe.loaders: no file for efi-x64, the usual server's firmware"
         )
     if not site.domain:
-        problems.warning(place_of(places, "cluster"), "cluster.domain: not given, so no DNS zones can be rendered")
+        problems.warning(place_of(places, "cluster"), "cluster.domain: not set, so no DNS zones can be rendered")
 
 
 def _paths(inventory: Inventory, places: Places, problems: Problems) -> None:

@@ -172,11 +172,11 @@ def make_site(inventory: Inventory) -> Site:
     pxe = inventory.pxe
     require_builtin_address(pxe)
     if pxe.server is None:
-        raise SiteError("pxe.server: the PXE server's address is not given, expected server: ADDRESS")
+        raise SiteError("pxe.server: the PXE server's address is not set, expected server: ADDRESS")
     if not pxe.interface:
-        raise SiteError("pxe.interface: the interface that DHCP listens on is not given, expected interface: NAME")
+        raise SiteError("pxe.interface: the interface that DHCP listens on is not set, expected interface: NAME")
     if "provisioning" not in inventory.networks:
-        raise SiteError("networks.provisioning: the network in which machines boot is not given")
+        raise SiteError("networks.provisioning: the network in which machines boot is not set")
     machines = tuple(_machine(inventory, node) for node in inventory.nodes.values())
     named = ("provisioning", *(name for name in pxe.relayed if name in inventory.networks and name != "provisioning"))
     return Site(

@@ -247,7 +247,7 @@ def read_selector(document: Document) -> dict[str, str]:
             raise document.wrong(f"selector.{key}", value, "a string")
         mac = parse_go_mac(value) if key.lower() == "mac" else value
         if mac is None:
-            raise WrongDocumentError(document.line_of(key), f"selector.{key}: {value!r} is no MAC")
+            raise WrongDocumentError(document.line_of(key), f"selector.{key}: {value!r} is not a MAC")
         selector[key] = mac
     return selector
 

@@ -176,7 +176,7 @@ def _unheard(case: Case, asked: _Asked) -> Hit:
     down = case.servers.down("dhcp", case.reading.facts.begin)
     if down:
         why = f": {down[0].text}" if down[0].text else ""
-        return Hit(f"{cause}; the DHCP server does not run{why}.", down, remedies.SERVER_DOWN)
+        return Hit(f"{cause}; the DHCP server is not running{why}.", down, remedies.SERVER_DOWN)
     if not case.servers.speaks("dhcp"):
         return Hit(f"{cause}.{_other_card(case)}", remedy=remedies.UNHEARD)
     if trouble := case.says("dhcp", NOWHERE, INTERFACE, POOL):

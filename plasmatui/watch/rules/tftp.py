@@ -115,7 +115,7 @@ def tftp_unreachable(case: Case) -> Hit | None:
     lines = loader_acks(case) + lines
     if down := case.servers.down("tftp", case.reading.facts.begin):
         why = f": {down[0].text}" if down[0].text else ""
-        cause = f"The TFTP server does not run{why}; {name} cannot be fetched{code}."
+        cause = f"The TFTP server is not running{why}; {name} cannot be fetched{code}."
         return Hit(cause, [*down, *lines], remedies.SERVER_DOWN)
     cause = f"The TFTP server does not answer the request for {name}{code}"
     if any(number_of(m) == "22" for m in console):

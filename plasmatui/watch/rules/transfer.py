@@ -99,7 +99,7 @@ def _why(case: Case, mark: Mark, file: str, *, untrusted: bool) -> Hit:
     if down := case.servers.down("http", case.reading.facts.begin):
         reason = f": {down[0].text}" if down[0].text else ""
         return Hit(
-            f"iPXE cannot reach {file}; the web server does not run{reason}.", [*down, *lines], remedies.SERVER_DOWN
+            f"iPXE cannot reach {file}; the web server is not running{reason}.", [*down, *lines], remedies.SERVER_DOWN
         )
     logged = "; the web server's log does not show the request" if case.servers.speaks("http") else ""
     return Hit(f"iPXE cannot reach {file} ({why}){logged}.", lines)

@@ -80,7 +80,7 @@ def servers_alone(name: str, servers: Servers) -> BootTimeline | None:
     for line in servers.complaints()[:COMPLAINTS]:
         down = line.kind is K.SERVER_DOWN
         severity, remedy = (Severity.ERROR, remedies.SERVER_DOWN) if down else (Severity.WARNING, TROUBLES[line.server])
-        cause = f"The server {'does not run' if down else 'reports'}: {line.text}."
+        cause = f"The server {'is not running' if down else 'reports'}: {line.text}."
         findings.append(Finding("server-trouble", severity, cause, remedy, line.wall or 0.0, (place(line.evidence),)))
     if not findings:
         return None

@@ -140,7 +140,7 @@ def test_a_node_certificate_in_the_place_of_the_ca_signs_nothing(inventory: Inve
     directory = issued(inventory).directory
     for part in ("cert", "key"):
         (directory / f"_ca/ca-{part}.pem").write_bytes((directory / f"node01/node01-{part}.pem").read_bytes())
-    with pytest.raises(IssueError, match="is no CA"):
+    with pytest.raises(IssueError, match="is not a CA"):
         issued(inventory, renew=True)
 
 
@@ -161,7 +161,7 @@ def test_a_passphrase_guards_the_ca(inventory: Inventory, monkeypatch: pytest.Mo
 def test_a_ca_that_is_there_is_not_made_again(inventory: Inventory, tmp_path: Path) -> None:
     ca = tmp_path / "ca.pem"
     ca.write_text("a CA of somebody")
-    with pytest.raises(IssueError, match="there is a CA already"):
+    with pytest.raises(IssueError, match="there is already a CA"):
         make_plan(replace(inventory, ca=str(ca)), NODES, renew=False)
     issued(inventory)
     place = Path(inventory.secrets) / "_ca"

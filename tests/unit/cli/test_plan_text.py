@@ -6,9 +6,9 @@ from msgspec.structs import replace
 from plasmatui.cli.orders.plans import SCREEN, plan_lines
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import Consequences, Reboot, SharedDetail, WayBack
-from plasmatui.model.operation import NodePlan, Pace, Plan, Step, Summary, UpdateOrder
+from plasmatui.model.operation import NodePlan, Pace, Plan, PowerOrder, Step, Summary, UpdateOrder
 from plasmatui.model.system import Disk
-from plasmatui.model.words import Power
+from plasmatui.model.words import Power, PowerAction
 
 
 def update_of(count, steps=36):
@@ -77,3 +77,9 @@ def test_shortened_plan_names_each_unit_that_restarts_once(units):
     [node] = plan.nodes
     node = replace(node, consequences=replace(node.consequences, reboots=Reboot.NO, restarts=units))
     assert " ".join(shown(replace(plan, nodes=(node,)))).count("nginx") == bool(units)
+
+
+def test_every_power_plan_begins_with_a_verb():
+    plans = [replace(update_of(1), order=PowerOrder(action)) for action in PowerAction]
+    verbs = [shown(plan)[0].partition(" node001.")[0] for plan in plans]
+    assert verbs == ["Power on", "Power off", "Shut down", "Power-cycle", "Reset"]

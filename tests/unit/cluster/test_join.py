@@ -47,7 +47,7 @@ def test_the_runbooks_lines_step_by_step() -> None:
         ("Join request failed: connection refused", "join-refused", "the leader cannot be reached or refuses it"),
         ("Configuration file not found", "join-refused", "its cluster-config.json is missing"),
         ("Join request failed: certificate verify failed", "join-refused", "a TLS certificate is not accepted"),
-        ("node02 is already a member", "join-refused", "the cluster has a member of this name already"),
+        ("node02 is already a member", "join-refused", "the cluster already has a member of this name"),
         ("Disk on fire", "join-refused", "Disk on fire"),
     ],
 )  # fmt: skip

@@ -173,7 +173,7 @@ def test_a_leader_a_disagreement_and_unverified_tls_are_warned_of() -> None:
     seen = replace(group(), disagreement="the leader: a says b", verified=False)
     warnings = verdict([seen], frozenset({"node01"}), NONE).warnings
     assert warnings == (
-        "chainfire: node01 leads, so another leader will be elected",
+        "chainfire: node01 is the leader, so a new one will be elected",
         "chainfire: its members disagree on the leader: a says b",
         "chainfire: read over TLS without verification",
         "chainfire: one more lost voter breaks the majority",
@@ -334,7 +334,7 @@ STRANGER = Member("old", "", "10.0.0.9:2380", NOT_IN_INVENTORY)
             "",
             "leaves 4, and quorum needs 3",
             "",
-            "node01 leads, so another leader will be elected",
+            "node01 is the leader, so a new one will be elected",
         ),
         (replace(group(nodes=FIVE), leader=""), "node02", "", "needs 3", "", "no leader is known"),
         (replace(group(nodes=FIVE), disagreement="it"), "node02", "", "needs 3", "", "its members disagree on it"),
@@ -388,13 +388,13 @@ STRANGER = Member("old", "", "10.0.0.9:2380", NOT_IN_INVENTORY)
             f"can lose no more voters; old {STRANGER.condition}",
             "",
         ),
-        (group(), "worker", "", "is concerned", "", ""),
-        (group(), "worker", "node01 node02", "is concerned", "", "its majority is lost: 1 of 3 voters healthy"),
+        (group(), "worker", "", "is affected", "", ""),
+        (group(), "worker", "node01 node02", "is affected", "", "its majority is lost: 1 of 3 voters healthy"),
         (
             group(nodes=("node01",)),
             "node02",
             "",
-            "is concerned",
+            "is affected",
             "",
             "node02 is a voter in the inventory, but the group does not list it",
         ),
@@ -406,7 +406,7 @@ STRANGER = Member("old", "", "10.0.0.9:2380", NOT_IN_INVENTORY)
             "chainfire: its members cannot be read (there is nobody to ask)",
             "",
         ),
-        (RaftGroup("chainfire", asked=("node01",)), "worker", "", "is concerned", "", "node01 lists no voter"),
+        (RaftGroup("chainfire", asked=("node01",)), "worker", "", "is affected", "", "node01 lists no voter"),
     ],
 )
 def test_what_the_guard_says(seen, target, away, reason, risk, warnings) -> None:
@@ -424,7 +424,7 @@ def test_what_the_guard_says(seen, target, away, reason, risk, warnings) -> None
         (group(nodes=FIVE[:4], node03="down", node04="down"), False, "1 of them healthy, and quorum needs 2"),
         (group(), False, "leaves 2 voters, so one failure would stop the group"),
         (replace(group(nodes=FIVE), alarms=("it is full",)), False, "it is full"),
-        (group(nodes=("node01",)), True, "no voter of a raft group is concerned"),
+        (group(nodes=("node01",)), True, "no voter of a raft group is affected"),
         (RaftGroup("chainfire"), False, "so quorum may be lost"),
         (RaftGroup("chainfire", asked=NODES), False, "so quorum may be lost"),
     ],

@@ -129,7 +129,7 @@ async def test_a_claim_outlives_its_engine_and_the_next_one_gives_it_back(server
         assert "node01 is away" in await b.take_away("node02", 4)
         assert "whose engine does not answer" in await b.take("node01", 4)
         with pytest.raises(
-            CoordinationError, match="If host-a is gone for good, run `plasmatui unlock node01 --break-lock"
+            CoordinationError, match="If host-a is permanently gone, run `plasmatui unlock node01 --break-lock"
         ):
             await b.take_away("node01", 4)
         async with engines(servers, "a", "dead"), asyncio.timeout(60):  # it knows of no such operation any more

@@ -37,7 +37,7 @@ def messages(found: CheckReport) -> list[str]:
         (
             "macs",
             "nodes:\n  a: {mac: '52:54:00:00:00:01'}\n  b: {mac: ['52:54:00:00:00:02', 52-54-00-00-00-01]}\n",
-            ["5:34 error b: found the MAC 52:54:00:00:00:01, which a has already, expected another"],
+            ["5:34 error b: found the MAC 52:54:00:00:00:01, which a already has, expected another"],
         ),
         (
             "addresses",
@@ -350,12 +350,12 @@ def test_nothing_is_missing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
         ("./flake", "./other", "holds no flake.nix"),
         ("tools: ", "#", "installations need nix, which is not in PATH"),
         ("tools\n", "key\n", "need nixos-anywhere, which is neither in"),
-        ("secrets: ", "#", "secrets is not given"),
+        ("secrets: ", "#", "secrets is not set"),
         ("./secrets", "./key", "a: "),
-        ("disks: [/dev/disk/by-id/x]", "", "a: disks are not given"),
-        ("ssh: ", "#", "no SSH agent runs here"),
+        ("disks: [/dev/disk/by-id/x]", "", "a: disks are not set"),
+        ("ssh: ", "#", "no SSH agent is running"),
         ("/key", "/gone", "cannot be read here"),
-        ("p: {}", "p: {services: [chainfire]}", "cluster.ca is not given"),
+        ("p: {}", "p: {services: [chainfire]}", "cluster.ca is not set"),
     ],
 )
 def test_what_operations_lack_is_a_warning(

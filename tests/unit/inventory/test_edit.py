@@ -243,7 +243,7 @@ def test_refuses_what_would_not_load(inventory: Path, name: str, key: str, value
 
 
 def test_refuses_to_enrol_twice(inventory: Path) -> None:
-    with pytest.raises(EditError, match="worker02 is in the inventory already"):
+    with pytest.raises(EditError, match="worker02 is already in the inventory"):
         Editor(inventory).add_node("worker02", {})
 
 

@@ -79,7 +79,7 @@ def test_a_nodes_own_address_and_port(tmp_path: Path) -> None:
 def test_two_nodes_at_one_place_are_an_error(tmp_path: Path) -> None:
     nodes = "a: {ssh: {address: 10.9.0.1}}, b: {ssh: {address: 10.9.0.1, port: 2222}}"
     loaded(tmp_path, f"nodes: {{{nodes}}}")
-    assert "b: found ssh.address 10.9.0.1 port 2222, which a has already" in errors(
+    assert "b: found ssh.address 10.9.0.1 port 2222, which a already has" in errors(
         tmp_path, f"ssh: {{port: 2222}}\nnodes: {{{nodes}}}"
     )
     assert "counts up" in errors(tmp_path, "nodes: {'c[1-2]': {ssh: {address: 10.9.0.1}}}")

@@ -174,7 +174,7 @@ async def test_command_writes_files_at_any_path(site, tmp_path, private_director
     ("script", "why"),
     [
         ("echo locked >&2; exit 3", "ended with code 3: locked"),
-        ("ln -s /etc/shadow s", "no plain file"),
+        ("ln -s /etc/shadow s", "not a plain file"),
         ("mkdir -m700 etc", "close /etc to services"),
         ("mkdir -p etc/ssh; echo x > etc/ssh/ssh_host_ed25519_key", "not an SSH private key"),
     ],

@@ -66,7 +66,7 @@ def test_plan_of_an_installation_generates_the_flake_again(tmp_path, monkeypatch
     generate_again(load(inventory))
     assert 'Kind = "!*";' in system.read_text()  # without a MAC, every card asks for an address
     inventory.write_text(SITE.replace("n1: {", f"n1: {{mac: '{MAC}', "))
-    assert "generated again: nodes/n1/configuration.nix." in note_of_a_plan(inventory, monkeypatch)
+    assert "regenerated: nodes/n1/configuration.nix." in note_of_a_plan(inventory, monkeypatch)
     assert f'PermanentMACAddress = "{MAC}";' in system.read_text()
     assert not (tmp_path / REPLACED).exists()
     assert "generated" not in note_of_a_plan(inventory, monkeypatch)
@@ -342,7 +342,7 @@ def test_a_formatter_makes_no_edit(site, version):
     formatted = texts(site)
     assert (generate(site, building=["n1"]), texts(site)) == ("", formatted)
     replace_in(site, "n1: {", f"n1: {{mac: '{MAC}', ")
-    assert generate(site, building=["n1"]) == "The flake was generated again: nodes/n1/configuration.nix."
+    assert generate(site, building=["n1"]) == "The flake was regenerated: nodes/n1/configuration.nix."
 
 
 @pytest.mark.parametrize(

@@ -45,7 +45,7 @@ def test_a_cut_kernel_is_found(data: bytes) -> None:
         (b"<html>404</html>", "error page"),
         (b"", "nothing"),
         (b"\x7fELF" + bytes(2000), "bytes 7f 45 4c 46"),
-        (images.x86_kernel()[:0x1FE] + b"\0\0" + images.x86_kernel()[0x200:], "no Linux kernel"),
+        (images.x86_kernel()[:0x1FE] + b"\0\0" + images.x86_kernel()[0x200:], "not a Linux kernel"),
     ],
 )
 def test_what_is_no_kernel_is_said(data: bytes, words: str) -> None:

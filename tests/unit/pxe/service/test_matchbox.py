@@ -237,7 +237,7 @@ def test_damaged_files_are_named_and_the_rest_is_served(store: Path) -> None:
     told = [str(problem) for problem in source.problems]
     source.close()
     assert "groups/broken.json:3: error: no JSON: Expecting ',' delimiter (column 2)" in told
-    assert "groups/badmac.json:1: error: selector.mac: 'nonsense' is no MAC" in told
+    assert "groups/badmac.json:1: error: selector.mac: 'nonsense' is not a MAC" in told
     assert any(t.startswith("groups/lost.json: warning: its profile 'nowhere' is missing") for t in told)
     assert "profiles/raw.json: warning: generic/gone is missing" in told
 
