@@ -273,7 +273,7 @@ TREATMENTS: Final = {
     ),
     Cause.SERVICE: Treatment(
         "A service on NODE is failing its health check.",
-        "Check whether it is still starting, or is waiting for a dependency such as its database.",
+        "Check whether the service is still starting, or is waiting for a dependency such as its database.",
         FAILED_CHECK,
         RECOVER,
         repairs=_FOR_SERVICES,

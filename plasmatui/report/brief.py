@@ -3,8 +3,10 @@ What destroys data is always among them. `decision` words each fact, for these l
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.consequences import LossKind
+from plasmatui.model.consequences import LossKind, Reboot
 from plasmatui.model.operation import (
     BootDeviceOrder,
     BootOrder,
@@ -137,11 +139,20 @@ def _generations(order: RollbackOrder, taking: list[NodePlan]) -> str:
 
 def _effects(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, whole: bool) -> list[Row]:
     """Return whether the nodes reboot and what moves, in one line if all nodes are alike."""
+    if isinstance(plan.order, RecoverOrder):
+        taking = [_rebooted_if_needed(node) for node in taking]
     obvious = traits_of(plan.order).implies_boot and not any(node.consequences.boot_changes for node in taking)
     rows = [] if obvious and not _is_only_if_needed(plan.order) else decision.reboot_rows(glyph, taking, whole=whole)
     if text := decision.moves(taking, whole=whole):
         return [[*rows[0], (f" {text}", "")]] if len(rows) == 1 else [*rows, [(text, "")]]
     return rows
+
+
+def _rebooted_if_needed(node: NodePlan) -> NodePlan:
+    """The plan of `recover` lists all its repairs, but the operation stops at the first that helps."""
+    if node.consequences.reboots is not Reboot.YES:
+        return node
+    return replace(node, consequences=replace(node.consequences, reboots=Reboot.UNKNOWN))
 
 
 def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:

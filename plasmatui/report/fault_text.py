@@ -17,7 +17,7 @@ from plasmatui import units
 from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.failed import RUN_FAILED, RUN_LEFT_PROCESSES
 from plasmatui.model.health import IN_INSTALLER, POWER_LOST, machine_word
-from plasmatui.model.judgement import Fault
+from plasmatui.model.judgement import Fault, boot_fault
 from plasmatui.model.next_step import Basis, NextStep, Run, Wait
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import PartKind
@@ -61,8 +61,7 @@ def fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> F
     if serials := serials_of(faults):
         fact += f", serial number {serials}"
     fix = fix_of(finding)
-    is_of_bmc = finding.id in (state.bmc.finding, state.console.finding)
-    if not (finding.id in ACTIONS or finding.subjects or machine_word(finding.id) or is_of_bmc):
+    if not _is_read_by_monitoring(state, faults[0]):
         log_lines = (": ".join(filter(None, gist(line))) for line in finding.evidence[:SHOWN])
         return FaultText(fact, finding.cause, tuple(dict.fromkeys(log_lines)), fix)
     lines = [line for fault in faults for line in _evidence(state, fault, now, is_alone=len(faults) == 1)]
@@ -71,6 +70,18 @@ def fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> F
     if finding.id in OF_SERVICES:
         lines[:0] = (f"{unit}: {ending}" for unit, ending in state.units_down.endings)
     return FaultText(fact, "", tuple(dict.fromkeys(lines)), fix)
+
+
+def _is_read_by_monitoring(state: NodeState, fault: Fault) -> bool:
+    """Other faults are concluded from log lines, and need their cause. Certificates and clocks can be either."""
+    finding = fault.finding
+    if finding.id in (state.bmc.finding, state.console.finding):
+        return True
+    if finding.id in ("certificate-expired", "certificate-untrusted"):
+        return fault != boot_fault(state)
+    if finding.id == "clock-skew":
+        return not any(log for log, _ in map(gist, finding.evidence))
+    return bool(finding.id in ACTIONS or finding.subjects or machine_word(finding.id))
 
 
 def _without_serial(line: str, serial: str) -> str:

@@ -144,7 +144,8 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
         return "monitoring failed"
     if _named_part(faults[0]) is not None:
         part, *others = _parts_of(faults)
-        name = part.short_name if len(part.short_name) <= _LONGEST_NAME else words_of(part.kind)
+        kind = "PSU" if part.kind is PartKind.SUPPLY else words_of(part.kind)
+        name = part.short_name if len(part.short_name) <= _LONGEST_NAME else kind
         more = f" +{len(others)}" if others else ""
         return f"{clean_line(name)} {_state_of(part, faults)}{more}"
     if finding.id in _OF_SERVICES and finding.subjects:
@@ -198,7 +199,9 @@ def headlines(glyph: Glyphs, state: NodeState, faults: Sequence[Fault], now: flo
 
 def _title(part: Part) -> str:
     kind = words_of(part.kind)
-    return part.short_name if kind in part.short_name.lower() else f"{kind} {part.short_name}"
+    if kind in part.short_name.lower():
+        return part.short_name
+    return f"{'power supply' if part.kind is PartKind.SUPPLY else kind} {part.short_name}"
 
 
 def explanation(glyph: Glyphs, finding: Finding, now: float, *, whole: bool = False) -> list[TextLine]:

@@ -246,7 +246,7 @@ class Situation:
         for outage, states in silent.items():
             nodes = tuple(sorted(state.name for state in states))
             if len(nodes) > 1:
-                fact = f"{fold(nodes)} became unreachable at the same time."
+                fact = f"{fold(nodes)} became unreachable at about the same time."
                 what = FOR_WHOLE_OUTAGE
                 note = what_they_share(states, self.states, self.nodes)
             else:

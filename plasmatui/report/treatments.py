@@ -12,12 +12,12 @@ from plasmatui.model.diagnosis import Cause
 from plasmatui.model.evidence import OF_SERVICES, failed_workloads
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
-from plasmatui.model.health import GENERATION_DRIFT, POWER_LOST, STORAGE_MISSING, kind_of
+from plasmatui.model.health import GENERATION_DRIFT, LOGIN_LOST, POWER_LOST, STORAGE_MISSING, kind_of
 from plasmatui.model.judgement import Fault, boot_fault, judge
 from plasmatui.model.next_step import Basis, ByHand, NextStep
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Order
-from plasmatui.model.parts import Part
+from plasmatui.model.parts import Part, Verdict
 from plasmatui.model.repairs import (
     ACTIONS,
     BEFORE_POWER_ON,
@@ -80,6 +80,8 @@ def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
     if cause is Cause.LOGIN and state.signs.console_moves and not state.signs.answers:
         return dataclasses.replace(TREATMENTS[cause], command=POWER_CYCLE, needs_bmc=True)
     treatment = TREATMENTS[cause]
+    if cause is Cause.LOGIN and judge(state).verdict is not Verdict.DOWN:  # or it is news that the node is up
+        return dataclasses.replace(treatment, same_fact_as=(LOGIN_LOST,))
     why_off = state.why_off
     if why_off is None or not (cause is Cause.POWER or (why_off.reasons and cause.precedes(Cause.POWER))):
         return treatment

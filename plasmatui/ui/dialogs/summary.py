@@ -18,9 +18,9 @@ def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLin
     lines = brief_lines(context.glyphs, plan, node_notes=not has_many_notes)
     taking = [node for node in plan.nodes if not node.skipped]
     if isinstance(plan.order, RecoverOrder) and taking:
-        method = "This will only start units."
+        method = "Nothing will be rebooted."
         if plan.order.reboots:
-            method = "It will try the gentlest repair first, and may reboot or roll back. Nothing will be erased."
+            method = "It will try the gentlest repair first, and may go as far as a rollback. Nothing will be erased."
         why = [] if context.fault else _why_recover(context, plan)
         lines[1:1] = [*why, text_line((method, ""), hang=2)]
     if has_many_notes:

@@ -4,13 +4,19 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.engine.health.part_faults import findings_of
+from plasmatui.model.consequences import Consequences, Reboot
 from plasmatui.model.findings import FINDINGS
+from plasmatui.model.health import LOGIN_REFUSED
 from plasmatui.model.judgement import judge
+from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.next_step import ByHand
 from plasmatui.model.node import NodeState, PlanCheck
+from plasmatui.model.operation import NodePlan, Pace, Plan, RecoverOrder
 from plasmatui.model.parts import Part, PartFault, PartKind
 from plasmatui.model.repairs import DOWN
+from plasmatui.report.brief import brief_lines
 from plasmatui.report.fault_text import below_fault, fault_text
+from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.merged_steps import merged
 from tests.support.states import STOPPED, node
 from tests.unit.report.test_next_steps import site, stuck
@@ -64,3 +70,34 @@ def test_every_step_by_hand_says_what_to_do():
 def test_general_step_is_omitted_below_a_specific_fix():
     step = site(node("n1", "clock-skew")).next_step("n1")
     assert below_fault(step, ("clock-skew",)).what == ""
+
+
+def with_finding(state, **fields):
+    return replace(state, findings=(replace(state.findings[0], **fields),))
+
+
+@pytest.mark.parametrize(
+    ("id_", "fields", "line", "has_cause"),
+    [
+        ("certificate-expired", {}, "iam: it has expired", False),
+        ("certificate-expired", {"stage": STOPPED}, "console n1:7: Permission denied", True),
+        ("clock-skew", {}, "its clock is about 4m ahead", False),
+        ("clock-skew", {}, "/var/log/dhcp.log:7: DHCPDISCOVER", True),
+    ],
+)
+def test_cause_is_shown_only_if_it_was_concluded_from_logs(id_, fields, line, has_cause):
+    state = with_finding(node("n1", id_, **fields), evidence=(line,))
+    assert bool(fault_text(state, judge(state).faults).cause) is has_cause
+
+
+def test_step_does_not_repeat_a_refused_login():
+    login = Part("login", PartKind.LOGIN, LOGIN_REFUSED)
+    state = with_finding(node("n1", "login-lost", signs=LifeSigns(answers=True)), subjects=(login,), evidence=("no",))
+    step = site(state).next_step("n1")
+    assert "SSH login fails" in step.fact
+    assert below_fault(step, ("login-lost",)).fact == ""
+
+
+def test_recovery_does_not_promise_a_reboot():
+    plan = Plan(RecoverOrder(), (NodePlan("n1", consequences=Consequences(reboots=Reboot.YES)),), Pace(), "", 2)
+    assert brief_lines(PLAIN, plan)[1].plain == "It will reboot only if needed."
