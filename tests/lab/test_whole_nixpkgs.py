@@ -48,6 +48,7 @@ EXAMPLES = {
     f"{page.name}-{index}": text
     for page in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md")))
     for index, text in enumerate(re.findall(r"^```nix\n(.*?)^```", page.read_text(), re.MULTILINE | re.DOTALL))
+    if text.startswith("{")  # the watchdog's lines are not modules; test_whole_nixpkgs_systems.py evaluates them
 }
 OTHER_SERVICES = """\
 services:
