@@ -127,7 +127,7 @@ async def chain(context: Context) -> Found:
         else:
             one = Found(OK)
         found.setdefault(node, []).append((service.name, one))
-    return _worst(found, "of {} nodes")
+    return _worst(found, "{} nodes")
 
 
 async def expiry(context: Context) -> Found:
@@ -137,7 +137,7 @@ async def expiry(context: Context) -> Found:
         if certificate is not None:
             fix = f"plasmatui certs rotate {node}"
             found.setdefault(node, []).append((service.name, ends(certificate, now, fix)))
-    return _worst(found, "of {} nodes")
+    return _worst(found, "{} nodes")
 
 
 def ends(certificate: Certificate, now: float, fix: str) -> Found:
@@ -169,7 +169,7 @@ async def names(context: Context) -> Found:
         else:
             one = Found(OK)
         found.setdefault(node, []).append((service.name, one))
-    return _worst(found, "of {} nodes")
+    return _worst(found, "{} nodes")
 
 
 async def authority(context: Context) -> Found:

@@ -133,7 +133,7 @@ async def health(context: Context) -> Found:
         text = "; ".join(f"{each.service} {each.status.value}: {each.message}" for each in wrong[:3])
         usual = _look_at(context, wrong[0].service, "journalctl -u", node)
         found[node] = Found(state, text, next((each.remedy for each in wrong if each.remedy), usual))
-    return together(found, "of {} nodes", "no node with services is on")
+    return together(found, "{} nodes", "no node with services is on")
 
 
 async def firewall(context: Context) -> Found:

@@ -97,7 +97,7 @@ async def disks(context: Context) -> Found:
             return Found(WARNING, f"{odd[0]} may be a different disk at the next boot", fix)
         return Found(OK)
 
-    return together({node.name: one(node.disks) for node in context.nodes}, "of {} nodes", "there is no node")
+    return together({node.name: one(node.disks) for node in context.nodes}, "{} nodes", "there is no node")
 
 
 async def tools(context: Context) -> Found:

@@ -292,7 +292,7 @@ async def netboot(context: Context) -> Found:
             )
         return Found(OK)
 
-    return together(await context.each(profiles, one), "of {} profiles", "no profile is used")
+    return together(await context.each(profiles, one), "{} profiles", "no profile is used")
 
 
 async def ranges(context: Context) -> Found:
@@ -321,7 +321,7 @@ async def ranges(context: Context) -> Found:
             )
         return Found(OK)
 
-    return together(await context.each(paths, one), "of {} files", "no profile is used")
+    return together(await context.each(paths, one), "{} files", "no profile is used")
 
 
 async def assets(context: Context) -> Found:

@@ -45,7 +45,7 @@ async def _each(context: Context, work: object) -> Found:
             return Found(FAILED, f"{error.filename or directory}: {error.strerror or error}", f"ls -ld {directory}")
         return found
 
-    return together(await context.each(tuple(inventory.nodes), one), "of {} nodes", NO_SECRETS)
+    return together(await context.each(tuple(inventory.nodes), one), "{} nodes", NO_SECRETS)
 
 
 def _present(directory: Path, node: str, inventory: Inventory) -> Found:

@@ -268,7 +268,7 @@ def test_loader_that_boots_the_newest_generation_keeps_no_efi_variable(rack, nod
 
 def test_other_linux_is_rebooted_and_not_updated(rack, operator, node):
     rack.rack.fault(node, "other-linux")
-    assert not [note for note in operator.plan(RebootOrder(), node).nodes[0].notes if "another system" in note]
+    assert not [note for note in operator.plan(RebootOrder(), node).nodes[0].notes if "different system" in note]
     assert operator.run(RebootOrder(settle=30), node).state is DONE
     for order in (UpdateOrder(), RollbackOrder()):
         assert f"{node} is not NixOS; it runs Debian" in operator.plan(order, node).nodes[0].skipped

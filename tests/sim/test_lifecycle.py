@@ -180,7 +180,7 @@ def test_a_worker_is_decommissioned_with_its_guests_moved(rack: Site, operator: 
     assert (plan.confirm, plan.phrase) == (3, "node06")
     assert "-  node06:  # the last one" in node.diff
     assert any("nsupdate: update delete node06.sim.example.com. A" in line for line in node.details)
-    assert any("Still to do: revoke the certificate" in line for line in node.details)
+    assert any("To do by hand: revoke the certificate" in line for line in node.details)
     record = operator.run(DecommissionOrder(), "node06")
     assert record.state is DONE, told(record)
     assert record.nodes[0].after == "retired"

@@ -273,7 +273,7 @@ async def test_decommission_keeps_the_data_unless_erasing_is_chosen(rack_cockpit
         await ui.plan("E")
         await ui.type("node04")
         await ui.start("enter")
-        await ui.settle(lambda: "The disks keep their data. Still to do: " in "".join(ui.toasts()), 300)
+        await ui.settle(lambda: "The disks keep their data. To do by hand: " in "".join(ui.toasts()), 300)
 
 
 DISK = "/dev/nvme1n1 WDC WUS4BB096D7P3E3 (A0251ED36A) 960 GB, now: gpt, 1 partition: xfs"

@@ -54,7 +54,7 @@ class BootDeviceOrder(BaseOrder, frozen=True, tag="bootdev"):
     "Identify light",
     "on the chassis",
     level=1,
-    sentence="Switch the identify light of {}",
+    sentence="Set the identify light of {}",
     traits=Traits(retry=Retry.ALWAYS, goes_to_bmc=True),
 )
 class IdentifyOrder(BaseOrder, frozen=True, tag="identify"):

@@ -82,7 +82,7 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     if plan.skipped:
         return plan
     chores = await asyncio.to_thread(leftovers, site.inventory(), plan.node)
-    plan = replace(plan, details=(*plan.details, *(f"Still to do: {chore}" for chore in chores)))
+    plan = replace(plan, details=(*plan.details, *(f"To do by hand: {chore}" for chore in chores)))
     return await previewed(plan, _removal(plan.node), site)
 
 
@@ -159,7 +159,7 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     await amend(work, _removal(node))
     seen = work.history.last("see-leftovers")
     account = account_of(work)
-    chores = f"Still to do: {seen.message}." if seen is not None and seen.message else ""
+    chores = f"To do by hand: {seen.message}." if seen is not None and seen.message else ""
     message = f"{account if order.erase else order.danger()} {chores}".strip()
     work.update(after=account.outcome if order.erase else "retired", message=message, remedy=chores)
 
