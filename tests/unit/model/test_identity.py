@@ -93,6 +93,10 @@ CORRECT = {
     ],
     "default host name that a node also has": [node("n1", ssh={"hostname": "nixos"}), node("nixos")],
     "installer named by a stale lease": [node("n1", installer={"hostname": "n2"}), node("n2")],
+    "boards that share only a placeholder for their model": [
+        node("n1", bmc=A, ssh=ids(B, model="Default string")),
+        node("n2", bmc=C, ssh=ids(C, model="Default string")),
+    ],
     "own name in another domain": [node("n1.ams", ssh={"hostname": "n1.example.org"})],
     "corrected address": [after(node("n1", bmc=A, address="wrong"), node("n1", bmc=B))],
     "renamed to its node": [after(node("n1", ssh={"hostname": "old"}), node("n1", ssh={"hostname": "n1"}))],
@@ -199,9 +203,9 @@ def test_system_of_another_host_is_a_contradiction_even_if_that_is_no_node():
 
 def test_each_protocol_of_a_bmc_has_its_own_identity():
     def by(protocol, value, **more):
-        return node("n1", bmc={"uuid": value, "protocol": protocol}, ssh={"uuid": A, "model": "M"}, **more)
+        return node("n1", bmc={"uuid": value, "protocol": protocol}, ssh={"uuid": A, "model": "R650"}, **more)
 
-    twin = node("n2", bmc={"uuid": C, "protocol": "redfish"}, ssh={"uuid": C, "model": "M"})
+    twin = node("n2", bmc={"uuid": C, "protocol": "redfish"}, ssh={"uuid": C, "model": "R650"})
     fallback = after(by("redfish", A), by("ipmi", B))
     assert kinds(fallback, twin) == []
     assert kinds(after(fallback, by("redfish", A))) == []
@@ -373,6 +377,7 @@ FILLERS = {
     "AMI's default": ("03000200-0400-0500-0006-000700080009", "Default string"),
     "counting up": ("12345678-1234-5678-90ab-cddeefaabbcc", "0123456789"),
     "one repeated digit": ("ffffffff-ffff-ffff-ffff-ffffffffffff", "0000000"),
+    "almost all zeros": ("00000000-0000-0000-0000-000000000001", "N/A"),
     "placeholder text": ("Not Settable", "System Serial Number"),
 }
 
