@@ -190,7 +190,8 @@ def _work_by_hand(state: NodeState, cause: Cause, treatment: Treatment) -> ByHan
         basis=_basis_for(state, cause, treatment),
     )
     if cause in (Cause.BUSY, Cause.LOGIN, Cause.OUT_OF_REACH) and state.signs.last_line and not state.signs.answers:
-        step = replace(step, notes=(f'Its last console line is "{state.signs.last_line}".',))
+        line = state.signs.last_line.replace("`", "'")  # or it could pose as our command
+        step = replace(step, notes=(f'Its last console line is "{line}".',))
     if treatment.needs_bmc and state.bmc.status is BmcStatus.NONE:
         return replace(step, what=f"{step.what} It has no BMC, so you will have to restart it by hand.")
     return step if treatment.command is None else replace(step, then=run(treatment.command, state.name))
