@@ -234,7 +234,7 @@ async def test_answer_and_cancel_have_the_same_keys_in_every_view(cockpit, monke
     world.operations = {7: install()}
     async with cockpit(world, grid=True) as ui:
         await ui.press(view, "Q")
-        assert "node02 asks" in ui.text()
+        assert "node02 needs an answer (" in ui.text()
         await ui.press("escape", "K")
         assert "Cancel node01 in operation 7" in ui.text()
         await ui.press("y")

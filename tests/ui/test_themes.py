@@ -103,7 +103,7 @@ def test_a_users_theme_with_defaults() -> None:
         ("name: x\ncolors: {}", "colors.primary is missing"),
         ("name: x", "colors: expected"),
         ("name: '[/]'\ncolors: {primary: red}", "name:"),
-        ("name: x\ncolors: {primary: red}\ndark: maybe", "dark: true or false"),
+        ("name: x\ncolors: {primary: red}\ndark: maybe", "dark: expected true or false"),
         ("a: &a [x]\nb: *a\n" + "#" * 70_000, "longer than"),
     ],
 )
