@@ -323,7 +323,7 @@ PROVEN_SYSTEM_FAILS: Final = replace(
 FOR_WHOLE_OUTAGE: Final = f"{_CHECK_SHARED} Power-cycle a node only if its own console shows that it has hung."
 """What to do about several nodes of `Cause.SHARED_OUTAGE`. It has no command, which would restart them all."""
 
-FOR_CRASHED_CHECK: Final = "Report the bug, and attach the directory that `plasmatui bundle NODE` writes."
+FOR_CRASHED_CHECK: Final = "Report the bug, and attach the directory that `plasmatui bundle NODE -o report` writes."
 
 BEFORE_POWER_ON: Final = {
     OffReason.HEAT: "Check its fans and airflow before you power it on.",
