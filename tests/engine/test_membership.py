@@ -247,7 +247,7 @@ async def test_plans_leave_out_what_cannot_be_done(rig: Rig) -> None:
     without = await rig.runner.plan(ReplaceOrder(), ("w2",))
     assert "no BMC" in without.nodes[0].skipped
     member = await rig.runner.plan(AddOrder(), ("n1",))
-    assert "has a member n1 already (healthy)" in member.nodes[0].skipped
+    assert "already has a member n1 (healthy)" in member.nodes[0].skipped
 
 
 async def test_a_new_machines_addresses_stand_in_the_plan_as_a_diff(rig: Rig) -> None:
