@@ -78,7 +78,8 @@ def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
     if cause is Cause.BOOT and state.proven_system_fails:
         return PROVEN_SYSTEM_FAILS
     if cause is Cause.LOGIN and state.signs.console_moves and not state.signs.answers:
-        return dataclasses.replace(TREATMENTS[cause], command=POWER_CYCLE, needs_bmc=True)
+        fact = "The console of NODE is still active, so only its network may have failed."
+        return dataclasses.replace(TREATMENTS[cause], fact=fact, command=POWER_CYCLE, needs_bmc=True)
     treatment = TREATMENTS[cause]
     if cause is Cause.LOGIN and judge(state).verdict is not Verdict.DOWN:  # or it is news that the node is up
         return dataclasses.replace(treatment, same_fact_as=(LOGIN_LOST,))

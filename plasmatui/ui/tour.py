@@ -81,7 +81,7 @@ class Tour:
         if store.past is not None:
             self._past = True
             return _line("Every view shows the rack as it was then.", (first("global.later"), "a minute later, or now"))
-        before = (first("global.earlier"), "the rack a minute ago")
+        before = (first("global.earlier"), "rewind")
         stage = store.state(last).stage
         outcome = stage.outcome if stage is not None and stage.since >= self._begun else ""
         self._stopped = self._stopped or outcome == "stopped"
@@ -90,7 +90,7 @@ class Tour:
         if not self._stopped:
             return _line(f"{len(self._nodes)} machines are booting from the network. Watch {last}.")
         if outcome == "stopped" and last not in at_work(store):
-            again = (first("nodes.retry"), "retry (its kernel is now published)")
+            again = (first("nodes.retry"), "retry (kernel now published)")
             return _line(f"{last} stopped.", again, (first("nodes.evidence"), "evidence"), before)
         if outcome == "stopped":
             return _line(f"{last} stopped.", (first("nodes.evidence"), "evidence"), before)

@@ -70,7 +70,7 @@ READ = "health --systems"
         (RENTED, ["freezes", 420], "SSH login to node01 fails", ""),
         (NO_BMC, ["kernel-missing", "system-disk-gone", 1000], "node01 does not boot, and no BMC", ""),
         (NO_BMC, ["network-first", "no_longer_boots", 200], "The boot of node01 may still continue", ""),
-        (NO_BMC, ["freezes", 420], "Neither node01", ""),
+        (NO_BMC, ["freezes", 420], "node01 is not responding, and has no", ""),
         (PLAIN, ["resets", 90, "resets", 90, "freezes", 420], "node01: keeps restarting", ""),
         (PLAIN, ["checks_its_file_system", 1000], "SSH login to node01 fails, but its console", ""),
         (PLAIN, ["no_longer_boots", 150], "The boot of node01", ""),

@@ -47,8 +47,9 @@ async def test_a_boot_that_stops_is_in_sight_and_the_line_says_what_to_press(coc
             operations=(replace(world.operations[1], state=OperationState.FAILED, nodes=failed),),
             failed=(FailedOperation(1, "boot", "boot installer", NOW + 1, failed),),
         )
-        await ui.settle(lambda: "F retry (its" in _line(ui))
-        assert "< the rack a minute ago" in _line(ui)
+        await ui.settle(lambda: "F retry (kernel" in _line(ui))
+        assert "< rewind" in _line(ui)
+        assert len(_line(ui).rstrip()) < 80
         assert ui.main.view.detail.tab == "status"
         assert not any("node08: stopped at" in toast for toast in ui.toasts()), "it is explained below the list"
         await ui.press("F")
@@ -80,7 +81,7 @@ async def test_the_bottom_line_alone_leads_through_install_drain_and_rollback(
                     await ui.press("enter")
 
             with printing():
-                await follow("retry (its")
+                await follow("retry (kernel")
                 await follow("install NixOS")
                 await ui.settle(lambda: "Installing." in _line(ui))
                 assert ui.context.current == nodes[-1]

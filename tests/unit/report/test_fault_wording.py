@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from plasmatui.engine.health.part_faults import findings_of
 from plasmatui.model.consequences import Consequences, Reboot
+from plasmatui.model.diagnosis import Cause
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import LOGIN_REFUSED
 from plasmatui.model.judgement import judge
@@ -18,6 +19,7 @@ from plasmatui.report.brief import brief_lines
 from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.merged_steps import merged
+from plasmatui.report.treatments import treatment_of
 from tests.support.states import STOPPED, node
 from tests.unit.report.test_next_steps import site, stuck
 
@@ -101,3 +103,9 @@ def test_step_does_not_repeat_a_refused_login():
 def test_recovery_does_not_promise_a_reboot():
     plan = Plan(RecoverOrder(), (NodePlan("n1", consequences=Consequences(reboots=Reboot.YES)),), Pace(), "", 2)
     assert brief_lines(PLAIN, plan)[1].plain == "It will reboot only if needed."
+
+
+def test_node_that_is_shown_as_down_is_not_called_up():
+    signs = LifeSigns(is_silent=True, console_moves=True)
+    step = treatment_of(node("n1", "node-down", "login-lost", signs=signs), Cause.LOGIN, None, is_rented=False)
+    assert step.fact == "The console of n1 is still active, so only its network may have failed."
