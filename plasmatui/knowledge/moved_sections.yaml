@@ -86,7 +86,5 @@ testing:
   the-generated-system-booted-from-its-disks: testing#what-it-was-tested-on
 rented:
   what-is-checked-before-the-wipe: network-trial#what-is-checked-before-the-wipe
-services:
-  go-on-after-a-failed-operation: services#continue-after-a-failed-operation
 diagnosis:
   reasons-against-an-act: diagnosis#what-blocks-an-action

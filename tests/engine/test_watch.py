@@ -144,7 +144,7 @@ async def test_a_finding_comes_with_its_evidence_and_goes_with_the_next_boot(
     await until(lambda: [finding.id for finding in states["n1"].findings] == ["kernel-missing"])
     finding = states["n1"].findings[0]
     assert any(str(server.http) in text for text in finding.evidence)
-    assert (states["n1"].stage.stage, states["n1"].stage.outcome) == (S.HTTP_KERNEL, ("stopped"))  # type: ignore[union-attr]
+    assert (states["n1"].stage.stage, states["n1"].stage.outcome) == (S.HTTP_KERNEL, "stopped")  # type: ignore[union-attr]
     running.backend.on_console("n1", RESET)
     server.boot("n1", upto=2)
     await until(lambda: states["n1"].findings == ())

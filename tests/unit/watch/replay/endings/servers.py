@@ -99,7 +99,7 @@ SERVERS = {
         "no-dhcp-answer",
         "Operation not permitted",
         "firewall",
-        logs=dhcpd(f"DHCPDISCOVER from {MAC} via eno1", f"DHCPOFFER on {IP} to {MAC} via eno1", ("send_packet: Operation not permitted")),
+        logs=dhcpd(f"DHCPDISCOVER from {MAC} via eno1", f"DHCPOFFER on {IP} to {MAC} via eno1", "send_packet: Operation not permitted"),
     ),
     "a failover partner that answers": Ending(
         (AMI, PXE, E18),
@@ -135,7 +135,7 @@ SERVERS = {
         "no-dhcp-answer",
         "duplicate dhcp-host IP address 172.20.4.31 at line 12",
         "dnsmasq --test",
-        logs=dnsmasq(("duplicate dhcp-host IP address 172.20.4.31 at line 12 of /etc/dnsmasq.conf"), "FAILED to start up"),
+        logs=dnsmasq("duplicate dhcp-host IP address 172.20.4.31 at line 12 of /etc/dnsmasq.conf", "FAILED to start up"),
     ),
     "an address that another machine has": Ending(
         (AMI, PXE, E18),
@@ -179,12 +179,9 @@ SERVERS = {
         "failed to add new host",
         "kea-dhcp4 -t",
         logs=kea(
-            "ERROR [kea-dhcp4.dhcp4/7.1] DHCP4_PARSER_FAIL failed to create or run parser for configuration element "
-"subnet4: failed to add new host using the HW address '3cecef112233'",
-            "ERROR [kea-dhcp4.dhcp4/7.1] DHCP4_CONFIG_LOAD_FAIL configuration error using file: "
-"/etc/kea/kea-dhcp4.conf, reason: failed to add new host using the HW address '3cecef112233'",
-            "ERROR [kea-dhcp4.dhcp4/7.1] DHCP4_INIT_FAIL failed to initialize Kea server: configuration error using "
-"file '/etc/kea/kea-dhcp4.conf': failed to add new host",
+            "ERROR [kea-dhcp4.dhcp4/7.1] DHCP4_PARSER_FAIL failed to create or run parser for configuration element subnet4: failed to add new host using the HW address '3cecef112233'",
+            "ERROR [kea-dhcp4.dhcp4/7.1] DHCP4_CONFIG_LOAD_FAIL configuration error using file: /etc/kea/kea-dhcp4.conf, reason: failed to add new host using the HW address '3cecef112233'",
+            "ERROR [kea-dhcp4.dhcp4/7.1] DHCP4_INIT_FAIL failed to initialize Kea server: configuration error using file '/etc/kea/kea-dhcp4.conf': failed to add new host",
         ),
     ),
     "Kea on an interface without an address": Ending(
@@ -194,10 +191,8 @@ SERVERS = {
         "the interface eno2 has no usable IPv4 addresses configured",
         "give it an address",
         logs=kea(
-            "WARN  [kea-dhcp4.dhcpsrv/7.1] DHCPSRV_OPEN_SOCKET_FAIL failed to open socket: the interface docker0 is "
-"not running",
-            "WARN  [kea-dhcp4.dhcpsrv/7.1] DHCPSRV_OPEN_SOCKET_FAIL failed to open socket: the interface eno2 has no "
-"usable IPv4 addresses configured",
+            "WARN  [kea-dhcp4.dhcpsrv/7.1] DHCPSRV_OPEN_SOCKET_FAIL failed to open socket: the interface docker0 is not running",
+            "WARN  [kea-dhcp4.dhcpsrv/7.1] DHCPSRV_OPEN_SOCKET_FAIL failed to open socket: the interface eno2 has no usable IPv4 addresses configured",
             "INFO  [kea-dhcp4.dhcp4/7.1] DHCP4_STARTED Kea DHCPv4 server version 2.6.1 started",
         ),
     ),
@@ -207,10 +202,8 @@ SERVERS = {
         "rogue-dhcp",
         "foreign server identifier",
         logs=kea(
-            f"INFO  [kea-dhcp4.leases/7.1] DHCP4_LEASE_ADVERT [hwtype=1 {MAC}], cid=[no info], tid=0x1: lease {IP} "
-"will be advertised",
-            f"DEBUG [kea-dhcp4.bad-packets/7.1] DHCP4_PACKET_DROP_0003 [hwtype=1 {MAC}], cid=[no info], tid=0x1, from "
-"interface eno1: it contains a foreign server identifier",
+            f"INFO  [kea-dhcp4.leases/7.1] DHCP4_LEASE_ADVERT [hwtype=1 {MAC}], cid=[no info], tid=0x1: lease {IP} will be advertised",
+            f"DEBUG [kea-dhcp4.bad-packets/7.1] DHCP4_PACKET_DROP_0003 [hwtype=1 {MAC}], cid=[no info], tid=0x1, from interface eno1: it contains a foreign server identifier",
         ),
     ),
     "Kea leaves it to the partner": Ending(
@@ -220,8 +213,7 @@ SERVERS = {
         "dropping query to be processed by another server",
         logs=kea(
             *(
-                f"DEBUG [kea-dhcp4.ha-hooks/7.1] HA_BUFFER4_RECEIVE_NOT_FOR_US boot1: [hwtype=1 {MAC}], cid=[no "
-f"info], tid=0x{n}: dropping query to be processed by another server"
+                f"DEBUG [kea-dhcp4.ha-hooks/7.1] HA_BUFFER4_RECEIVE_NOT_FOR_US boot1: [hwtype=1 {MAC}], cid=[no info], tid=0x{n}: dropping query to be processed by another server"
                 for n in range(3)
             )
         ),
@@ -232,7 +224,7 @@ f"info], tid=0x{n}: dropping query to be processed by another server"
         "tftp-unreachable",
         "is not running: cannot bind to local IPv4 socket: Address already in use",
         "start the server",
-        logs={"tftpd_hpa": ("Nov 28 09:19:00 pxe in.tftpd[3622]: cannot bind to local IPv4 socket: Address already in use\n")},
+        logs={"tftpd_hpa": "Nov 28 09:19:00 pxe in.tftpd[3622]: cannot bind to local IPv4 socket: Address already in use\n"},
     ),
     "a TFTP server behind its firewall": Ending(
         (AMI, PXE, NAMED, E18),
@@ -267,9 +259,8 @@ f"info], tid=0x{n}: dropping query to be processed by another server"
         "is not running: kea-dhcp4-server.service: Main process exited, code=killed, status=9/KILL",
         "start the server",
         logs={
-            "journal": ("Nov 28 09:19:00 pxe systemd[1]: kea-dhcp4-server.service: Main process exited, code=killed, "
-"status=9/KILL\nNov 28 09:19:00 pxe systemd[1]: kea-dhcp4-server.service: Failed with result "
-"'signal'.\n")
+            "journal": "Nov 28 09:19:00 pxe systemd[1]: kea-dhcp4-server.service: Main process exited, code=killed, status=9/KILL\n"
+            "Nov 28 09:19:00 pxe systemd[1]: kea-dhcp4-server.service: Failed with result 'signal'.\n"
         },
     ),
     "a server that was started again": Ending(
