@@ -143,8 +143,7 @@ def test_boot_that_ends_in_the_installer_ends_its_order_within_a_minute(order, f
         row = rig.run(prepared)
         wait = step_of(row, step)
         assert (row.state, row.error) == (FAILED, "rebooted-to-network"), row.message
-        assert "boot order" in row.remedy
-        assert row.remedy not in row.message
+        assert "boot order" in row.message
         assert wait.end - wait.begin < 60
 
 
@@ -274,8 +273,7 @@ def test_earlier_installation_with_the_same_name_is_known_by_its_host_key():
         rig.during("wait-system", "ssh-hostkey-changed")
         row = rig.run(install(rig))
         assert_ends_as_its_timeline(rig, row, "wait-system", 60)
-        assert "boot order" in row.remedy
-        assert row.remedy not in row.message
+        assert "boot order" in row.message
 
 
 @pytest.mark.many
@@ -344,3 +342,13 @@ def test_old_panic_that_the_console_repeats_during_the_self_test_ends_no_wait(mo
         insert(monkeypatch, firmware, "disk_loader", panic, THREE_MINUTES)
         row = rig.run(RebootOrder(**QUICK))
         assert row.state is DONE, row.message
+
+
+def test_remedy_of_a_stopped_boot_is_not_part_of_its_message():
+    prepare, _ = TO_DISK["provision"]
+    with boot_rig(blank=True) as rig:
+        prepared = prepare(rig)
+        rig.site.rack.fault(NODE, "kernel-missing")
+        row = rig.run(prepared)
+        assert "Publish the kernel" in row.remedy
+        assert row.remedy not in row.message

@@ -355,7 +355,7 @@ async def test_the_summary_covers_every_node_and_every_service_of_an_update(cock
         world.push(silent, operations=(rollout,), services=(NodeServices("node002", (ServiceState("iam"),)),))
         await ui.settle(lambda: "11 of 12 ok" in ui.text())
         assert all(words in ui.text() for words in ("? system", "3f2a1c9 on 11", "unknown on 1"))
-        assert "operation 7 update  runs; this node: ✓ done" in ui.text()
+        assert "operation 7 update  running; this node: ✓ done" in ui.text()
 
 
 async def test_an_overdue_phase_fits_into_80_columns(cockpit) -> None:

@@ -274,7 +274,7 @@ def _head(context: Context, record: OperationRecord, node: NodeRecord) -> list[P
     state = report.shown_state(node)
     sign, role = glyphs.OPERATION[state]
     length = units.duration((record.end or context.clock()) - record.begin)
-    whole = str(record.state) if record.state.ended else "runs"
+    whole = str(record.state) if record.state.ended else "running"
     return [
         (f" operation {record.number} ", "bold"),
         (f"{order_text(record)}  ", ""),
