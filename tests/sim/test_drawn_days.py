@@ -24,7 +24,7 @@ FIRST, _, LAST = os.environ.get("PLASMATUI_DAYS", "").partition("-")
 SEEDS = (
     range(int(FIRST), int(LAST or FIRST) + 1)
     if FIRST
-    else (13, 5004, *(pytest.param(seed, marks=pytest.mark.many) for seed in (2, 8, 9, 18, 1174, 5021, 5086, 7018)))
+    else (13, *(pytest.param(seed, marks=pytest.mark.many) for seed in (2, 8, 9, 18, 1174, 5004, 5021, 5086, 7018)))
 )
 
 
