@@ -10,9 +10,10 @@ from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.operation import NodePlan, RebootOrder
+from plasmatui.operations.members import rolling
 from plasmatui.operations.members.rolling import LeftOutError
 from plasmatui.operations.members.verdict import NodeHealth, Problem
-from plasmatui.operations.runner import contract, rolling
+from plasmatui.operations.runner import contract
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.update import restart, run_command
 from plasmatui.operations.update.reboot_need import RebootNeed

@@ -140,7 +140,7 @@ async def test_who_waits_says_anew_what_for(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 async def test_nothing_begins_behind_a_node_that_did_not_get_done() -> None:
-    for state, words in ((FAILED, "since b failed"), (CANCELLED, "since b was cancelled")):
+    for state, words in ((FAILED, "because b failed"), (CANCELLED, "because b was cancelled")):
         turns = Turns((("a",), ("b",), ("v",)))
         turns.ended(NodeRecord("b", state))  # before anybody else was ready: a build that fails
         async with asyncio.timeout(30.0):

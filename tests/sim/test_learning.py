@@ -25,7 +25,8 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
 from plasmatui.model.operation import BootOrder, PowerOrder, RebootOrder
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.operations.power import cards, learning
+from plasmatui.operations import cards
+from plasmatui.operations.power import learning
 from plasmatui.operations.power.learning import Verdict, whose
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
