@@ -192,7 +192,7 @@ def _old_password(directory: Path) -> str | None:
 
 def _how_to(inventory: Path, control: Path, nodes: int) -> None:
     result(str(inventory))
-    note(f"\n{nodes} simulated machines are ready. In another terminal:\n")
+    note(f"\n{nodes} simulated machines answer. In another terminal:\n")  # scripts wait for this line
     note(f"  plasmatui -i {inventory}                     the TUI")
     note(f"  plasmatui -i {inventory} power status @all   a command")
     note(f"\nTo inject a fault: plasmatui sim -o {control.parent} --tell 'fault NODE=FAULT'")
