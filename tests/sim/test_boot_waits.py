@@ -273,7 +273,7 @@ def test_earlier_installation_with_the_same_name_is_known_by_its_host_key():
         rig.during("wait-system", "ssh-hostkey-changed")
         row = rig.run(install(rig))
         assert_ends_as_its_timeline(rig, row, "wait-system", 60)
-        assert "boot order" in row.message
+        assert "boot order" in row.remedy
 
 
 @pytest.mark.many

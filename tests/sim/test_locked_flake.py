@@ -140,7 +140,7 @@ def test_installed_node_gets_another_layout_only_when_its_disks_are_wiped(rack):
     plan = operator.plan(ReprovisionOrder(), "node03")
     confirmed = Path(plan.order.flake.path, "nodes/node03/disko.nix").read_text()
     assert ("single.nix" in confirmed, layout.read_text()) == (True, old)
-    assert "replaces the disko.nix of node03" in " ".join(plan.notes)
+    assert "will replace the disko.nix of node03" in " ".join(plan.notes)
     record = carry_out(rack, plan)
     assert record.state is DONE, told(record)
     assert layout.read_text() == confirmed
