@@ -61,7 +61,7 @@ def test_running_specialisation_is_kept(container: Node) -> None:
 def test_ssh_port_is_moved_on_purpose_and_the_plan_names_the_restart(container: Node) -> None:
     new = container.lab.next_system(sshPort="2222")
     assert container.plasmatui("update", "node01", "--plan") == 0
-    assert "will restart app, sshd" in container.output.replace("app and sshd", "app, sshd")
+    assert "will restart app.service and sshd.service" in container.output
     assert container.update("--ssh-port", "2222") == 0
     assert "listens on port 2222" in container.output
     assert container.lab.run(*SSH, "-p", "2222", "cat /run/current-system/nixos-version").stdout.strip() == new
