@@ -91,7 +91,7 @@ def test_passwords_go_to_files_of_their_owner(capsys: pytest.CaptureFixture[str]
     assert "Reed" not in out + err
     Path("secrets/bmc").write_text("Other")
     assert run(["import", "rack.csv", "--secrets", "secrets"]) == 2
-    assert "secrets/bmc holds another password" in capsys.readouterr().err
+    assert "secrets/bmc already contains a different password" in capsys.readouterr().err
 
 
 def test_a_column_that_is_not_there(capsys: pytest.CaptureFixture[str]) -> None:

@@ -96,7 +96,7 @@ def test_build_deploy_and_roll_back(place: Place) -> None:
     assert "installing" in log  # what a builder says
     first = {each["profile"]: each["version"] for each in place.told("deploy")["deployed"]}
     assert place.images("build", "worker") == 0
-    assert "initrd 2 MB, as the active version" in place.capture.readouterr().out
+    assert "initrd 2 MB, same as the active version" in place.capture.readouterr().out
     place.edit(lambda flake: setattr(flake, "version", "26.05.1.abc"))
     again = place.told("build", "worker")["builds"]["worker"]
     assert again["active"]["version"] == first["worker"]
