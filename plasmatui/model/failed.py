@@ -19,6 +19,11 @@ OF_LOGIN: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 
 POWER_CUT: Final = "power-cut"
 
+ERRORS_WITH_JOURNAL: Final = frozenset(
+    ("activation-failed", "service-silent", "service-unhealthy", "certificate-expired", "certificate-untrusted")
+)
+"""The evidence of these errors quotes a unit's journal. That can contain secrets, so it stays out of alerts."""
+
 
 class FailedOperation(msgspec.Struct, frozen=True):
     """A failed operation, until it is retried, superseded or dismissed.

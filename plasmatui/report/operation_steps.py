@@ -9,7 +9,7 @@ from functools import lru_cache
 from msgspec.structs import replace
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.failed import RUN_LEFT_PROCESSES, FailedOperation
+from plasmatui.model.failed import ERRORS_WITH_JOURNAL, RUN_LEFT_PROCESSES, FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.hazards import HazardKind
 from plasmatui.model.judgement import is_up
@@ -89,7 +89,7 @@ def basis_of(node: str, failure: FailedOperation) -> Basis:
     row = failure.row_of(node)
     if row is None:
         return Basis(operation=failure.number)
-    output = row.evidence[-LAST_LINES:] if failure.runs_command else ()
+    output = row.evidence[-LAST_LINES:] if failure.runs_command and row.error not in ERRORS_WITH_JOURNAL else ()
     return Basis(tuple(filter(None, (reason(row), *output))), operation=failure.number)
 
 

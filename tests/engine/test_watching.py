@@ -22,7 +22,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.bmc import SUMMARY, SensorReading
 from plasmatui.model.health import DiskUsage, NodeSystem, NodeUsage
-from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder, RebootOrder
 from plasmatui.model.words import OperationState, Power, PowerAction
 from tests.support.watched import Watched, headlines
 
@@ -154,6 +154,20 @@ async def test_held_and_failed_operations_are_told_once(watch):
         await asyncio.sleep(150)
     assert headlines(watch.messages) == [["PROBLEM n002: operation 7 failed"], ["PROBLEM cluster: operation 7 held"]]
     assert "plasmatui ops show 7" in watch.messages[0]
+
+
+@pytest.mark.parametrize(
+    ("error", "is_quoted"), [("activation-failed", False), ("service-silent", False), ("kernel-panic", True)]
+)
+async def test_alert_of_a_failed_operation_quotes_the_console_but_no_journal(watch, error, is_quoted):
+    FailedOperations(watch.store, watch.memory)
+    row = NodeRecord("n002", OperationState.FAILED, error=error, message="iam is down", evidence=("last words",))
+    order, end = RebootOrder(), time.time() + 1
+    watch.store.operation(OperationRecord(7, order, "a", "", 1.0, OperationState.FAILED, (row,), Pace(), end=end))
+    await asyncio.sleep(150)
+    (alert,) = watch.messages
+    assert "iam is down" in alert
+    assert ("last words" in alert) is is_quoted
 
 
 async def test_a_round_is_spread_and_a_hanging_node_delays_no_other(watch):

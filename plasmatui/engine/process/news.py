@@ -16,6 +16,7 @@ from plasmatui.engine.process.same_disk import repeats
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.evidence import NETWORK_ATTEMPT
+from plasmatui.model.failed import ERRORS_WITH_JOURNAL
 from plasmatui.model.health import (
     DISK_FULL,
     FILE_SYSTEM_FAILED,
@@ -161,7 +162,8 @@ class NewsDesk:
         for problem in problems(states, (), running, failed, (), time.time()):
             if problem.source is Source.HELD or problem.finding.severity is Severity.ERROR:
                 state = "held" if problem.source is Source.HELD else "failed"
-                fault = Fault(Verdict.FAILED, problem.finding, problem.finding.evidence)
+                evidence = () if problem.finding.id in ERRORS_WITH_JOURNAL else problem.finding.evidence
+                fault = Fault(Verdict.FAILED, problem.finding, evidence)
                 for node in problem.nodes or ("",):
                     yield Subject(node, state, operation=problem.operation), fault
 
