@@ -93,7 +93,8 @@ class ConsoleState(msgspec.Struct, frozen=True):
 
 class Finding(msgspec.Struct, frozen=True):
     """A problem of a node, from the catalogue in `model.findings`. `subjects`: what each line of evidence is about,
-    for findings about parts and services. `parts`: the names of the parts."""
+    for findings about parts and services. `parts`: the names of the parts. `is_polled`: it comes from the answers of
+    services, and not from log lines. An expired certificate or a wrong clock can show in either."""
 
     id: str
     severity: Severity
@@ -103,6 +104,7 @@ class Finding(msgspec.Struct, frozen=True):
     evidence: tuple[str, ...] = ()
     parts: tuple[str, ...] = ()
     subjects: tuple[Part, ...] = ()
+    is_polled: bool = False
 
 
 class StageState(msgspec.Struct, frozen=True):

@@ -52,6 +52,8 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
         only_restarts: it is a unit that restarts often, and is not known to have failed.
         ending: how the last run of a failed unit ended, such as "exit status 1".
         is_check: it is one of our own periodic checks, which fails by crashing.
+        detail: its line of evidence without the serial number, for views that have just named the part. It is "" if
+            there is no shorter form, or an earlier version stored the fault.
     """
 
     name: str
@@ -67,6 +69,8 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
     only_restarts: bool = False
     ending: str = ""
     is_check: bool = False
+    model: str = ""
+    detail: str = ""
 
     @property
     def short_name(self) -> str:

@@ -10,6 +10,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from msgspec.structs import replace
+
 from plasmatui.model.command import Completed
 from plasmatui.model.health import MIRROR_DEGRADED
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
@@ -107,6 +109,10 @@ def _fault(part: Part, text: str) -> PartFault:
     return PartFault(MIRROR_DEGRADED, part, clean_line(text, 400))
 
 
+def _disk_fault(part: Part, device: str, names: DiskNames, problem: str) -> PartFault:
+    return _fault(replace(part, detail=clean_line(f"{device} {problem}", 400)), f"{names.describe(device)} {problem}")
+
+
 def parse_md(output: str, names: DiskNames) -> Reading:
     """Read the output of `MD_ARGV`."""
     lines = output.splitlines()
@@ -121,7 +127,7 @@ def parse_md(output: str, names: DiskNames) -> Reading:
         for member, marks in _MEMBER.findall(array[4]):
             if "(F)" in marks:
                 part = names.part(member, member, group=name)
-                faults.append(_fault(part, f"{names.describe(member)} failed in {array[1]}"))
+                faults.append(_disk_fault(part, member, names, f"failed in {array[1]}"))
             else:
                 well.add(member)
         fault = _array_fault(array, details, names)
@@ -227,13 +233,13 @@ def _vdev_faults(vdev: re.Match[str], pool: str, names: DiskNames) -> Iterator[P
         return
     path = former_path or name
     part = names.part(path, path, group=pool, level=_VDEV_LEVELS[state])
-    subject = f"{names.describe(path)} of the pool {pool}"
     if state != "ONLINE":
         number = f"; zpool knows it as {name}" if former_path else ""
-        yield _fault(part, f"{subject} is {state}{number}")
+        yield _disk_fault(part, path, names, f"of the pool {pool} is {state}{number}")
     elif {read, write, checksum} - {"0", None}:  # large counts are short: 1.20K
         counts = f"{read} read, {write} write, {checksum} checksum"
-        yield _fault(part, f"{subject} had errors ({counts}); after a clean scrub, `zpool clear` resets them")
+        advice = "after a clean scrub, `zpool clear` resets them"
+        yield _disk_fault(part, path, names, f"of the pool {pool} had errors ({counts}); {advice}")
 
 
 def pool_survives(output: str, device: str) -> bool | None:
@@ -298,7 +304,7 @@ def parse_btrfs(
                 advice = "after a clean scrub, `btrfs device stats -z` resets them"
                 if total == 1:
                     advice = "it is the only disk, so copy its data elsewhere first"
-                faults.append(_fault(part, f"{names.describe(path)} of {array} had {count} errors; {advice}"))
+                faults.append(_disk_fault(part, path, names, f"of {array} had {count} errors; {advice}"))
             else:
                 well.add(part.name)
     return Reading(BTRFS, tuple(faults), frozenset(well)), old_errors
@@ -307,11 +313,12 @@ def parse_btrfs(
 def _lacking_disks(array: str, devices: list[tuple[str, str]], total: int, names: DiskNames) -> PartFault:
     """`devices`: number and path of each. Of a missing disk, btrfs prints the path by which it was mounted."""
     left = [path for _, path in devices if "MISSING" not in path]
-    text = f"{array} has {len(left)} of {total} disks"
+    text = detail = f"{array} has {len(left)} of {total} disks"
     serials = []
     for number, path in devices:
         if path in left:
             continue
+        detail += f"; disk {number} is missing"
         # Another disk may have got the kernel's name since, so only a name with a serial number is of use.
         former = _WITH_SERIAL.match(path)
         if former is None:
@@ -319,5 +326,7 @@ def _lacking_disks(array: str, devices: list[tuple[str, str]], total: int, names
         else:
             text += f"; disk {number} ({former[0]}) is missing"
             serials.append(names.part(array, former[0]).serial)
-    text += f"; what is left is {', '.join(map(names.describe, left)) or 'unknown'}"
-    return _fault(Part(array, PartKind.ARRAY, total - len(left), serial=", ".join(filter(None, serials))), text)
+    rest = f"; what is left is {', '.join(map(names.describe, left)) or 'unknown'}"
+    serial = ", ".join(filter(None, serials))
+    part = Part(array, PartKind.ARRAY, total - len(left), serial=serial, detail=clean_line(detail + rest, 400))
+    return _fault(part, text + rest)

@@ -6,7 +6,6 @@ that `below_fault` can leave out what a view has already shown.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -17,7 +16,7 @@ from plasmatui import units
 from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.failed import RUN_FAILED, RUN_LEFT_PROCESSES
 from plasmatui.model.health import IN_INSTALLER, POWER_LOST, machine_word
-from plasmatui.model.judgement import Fault, boot_fault
+from plasmatui.model.judgement import Fault
 from plasmatui.model.next_step import Basis, NextStep, Run, Wait
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import PartKind
@@ -25,7 +24,7 @@ from plasmatui.model.power_report import PowerRecord
 from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import without_node
-from plasmatui.report.faults import fault_words, serials_of
+from plasmatui.report.faults import fault_words, parts_of, serials_of
 from plasmatui.report.finding import SHOWN, gist
 
 _LAST_RELATIVE_STAMP: Final = 0x20000000
@@ -61,33 +60,30 @@ def fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> F
     if serials := serials_of(faults):
         fact += f", serial number {serials}"
     fix = fix_of(finding)
-    if not _is_read_by_monitoring(state, faults[0]):
+    if not _is_read_by_monitoring(state, finding):
         log_lines = (": ".join(filter(None, gist(line))) for line in finding.evidence[:SHOWN])
         return FaultText(fact, finding.cause, tuple(dict.fromkeys(log_lines)), fix)
+    if len(parts_of(faults)) == 1:  # with several, each line must say which part it is about
+        faults = [_without_serial(fault) for fault in faults]
     lines = [line for fault in faults for line in _evidence(state, fault, now, is_alone=len(faults) == 1)]
-    if serials and any(fault.part is not None and fault.part.serial == serials for fault in faults):
-        lines = [_without_serial(line, serials) for line in lines]  # with several, the lines say whose each is
     if finding.id in OF_SERVICES:
         lines[:0] = (f"{unit}: {ending}" for unit, ending in state.units_down.endings)
     return FaultText(fact, "", tuple(dict.fromkeys(lines)), fix)
 
 
-def _is_read_by_monitoring(state: NodeState, fault: Fault) -> bool:
-    """Other faults are concluded from log lines, and need their cause. Certificates and clocks can be either."""
-    finding = fault.finding
-    if finding.id in (state.bmc.finding, state.console.finding):
+def _is_read_by_monitoring(state: NodeState, finding: Finding) -> bool:
+    """Other faults are concluded from log lines, and need their cause."""
+    if finding.is_polled or finding.id in (state.bmc.finding, state.console.finding):
         return True
-    if finding.id in ("certificate-expired", "certificate-untrusted"):
-        return fault != boot_fault(state)
-    if finding.id == "clock-skew":
-        return not any(log for log, _ in map(gist, finding.evidence))
     return bool(finding.id in ACTIONS or finding.subjects or machine_word(finding.id))
 
 
-def _without_serial(line: str, serial: str) -> str:
-    """Drop the item in parentheses that has a serial number, such as a disk's link. Its model stays."""
-    item = rf"[^(),]*{re.escape(serial)}[^(),]*"
-    return re.sub(rf" \({item}\)|,{item}(?=\))", "", line)
+def _without_serial(fault: Fault) -> Fault:
+    """The model stays, because a person needs it to order a spare."""
+    part = fault.part
+    if part is None or not (part.serial and part.detail):
+        return fault
+    return replace(fault, evidence=(f"{part.model}: {part.detail}" if part.model else part.detail,))
 
 
 def fix_of(finding: Finding) -> str:
@@ -114,11 +110,11 @@ def short_detail(state: NodeState, faults: Sequence[Fault]) -> str:
     part = faults[0].part
     if part is not None and part.kind is PartKind.UNIT:
         return part.ending
+    if part is not None and part.serial and part.detail:
+        return part.detail
     detail = next(iter(fault_text(state, faults).details), "")
     if part is None:
         return detail
-    if part.serial:
-        detail = re.sub(rf" \([^()]*{re.escape(part.serial)}[^()]*\)", "", faults[0].describe(0.0))
     return detail.removeprefix(f"{part.name}: ").removeprefix(f"{part.short_name}: ")
 
 

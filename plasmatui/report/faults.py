@@ -111,7 +111,7 @@ def _named_part(fault: Fault) -> Part | None:
     return fault.part if is_about_part and fault.part is not None and fault.part.short_name else None
 
 
-def _parts_of(faults: Sequence[Fault]) -> list[Part]:
+def parts_of(faults: Sequence[Fault]) -> list[Part]:
     """Return each part once. A dead disk stands for all its partitions, and for the arrays that miss it."""
     parts = [part for part in map(_named_part, faults) if part is not None]
     arrays = {part.group for part in parts}
@@ -124,7 +124,7 @@ def _parts_of(faults: Sequence[Fault]) -> list[Part]:
 
 def serials_of(faults: Sequence[Fault]) -> str:
     """Return the serial numbers of the parts, "" if none is known."""
-    return ", ".join(part.serial for part in _parts_of(faults) if part.serial)
+    return ", ".join(part.serial for part in parts_of(faults) if part.serial)
 
 
 def are_crashed_checks(faults: Sequence[Fault]) -> bool:
@@ -143,7 +143,7 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
     if are_crashed_checks(faults[:1]):
         return "monitoring failed"
     if _named_part(faults[0]) is not None:
-        part, *others = _parts_of(faults)
+        part, *others = parts_of(faults)
         kind = "PSU" if part.kind is PartKind.SUPPLY else words_of(part.kind)
         name = part.short_name if len(part.short_name) <= _LONGEST_NAME else kind
         more = f" +{len(others)}" if others else ""
@@ -193,7 +193,7 @@ def headlines(glyph: Glyphs, state: NodeState, faults: Sequence[Fault], now: flo
         return text_line(*parts, hang=3)
 
     suffix = " (silenced)" if is_silenced else ""
-    lines = [headline(_title(part) + suffix, part.serial, part.since or first.since) for part in _parts_of(faults)]
+    lines = [headline(_title(part) + suffix, part.serial, part.since or first.since) for part in parts_of(faults)]
     return lines or [headline(fault_words(state, faults), "", first.since)]
 
 

@@ -141,20 +141,23 @@ def _replaced(absent: Sequence[PartFault], answered: Collection[str], known: Map
 
 
 def _faults(disk: DiskHealth, contents: Contents, known: KnownDisk) -> list[PartFault]:
-    label = contents.name or disk.device
-    title = f"{label} ({disk.model or 'unknown model'}, serial number {disk.serial or 'unknown'})"
     wear = f"; it is {disk.wear} % worn" if disk.wear else ""
-    text = clean_line(f"{title}: {'; '.join(disk.reasons)}{wear}; {contents.text}", 800)
-    part = Part(name_of(disk), PartKind.DISK, label=label, serial=disk.serial)
+    detail = clean_line(f"{'; '.join(disk.reasons)}{wear}; {contents.text}", 800)
+    part = Part(name_of(disk), PartKind.DISK, label=contents.name or disk.device, serial=disk.serial, model=disk.model)
     if not (known.was_worn_out and disk.serial and disk.condition is DiskCondition.FAILING):
-        return [PartFault(_FINDINGS[disk.condition], part, text)]
+        return [_fault(_FINDINGS[disk.condition], part, detail)]
     if known.is_only_worn_out:
-        return [PartFault(DISK_FAILING, part, f"{text}; a silence for this wear does not hide a later failure")]
-    of_wear = PartFault(DISK_FAILING, part, f"{title}: its rated endurance is used up")
-    return [of_wear, PartFault(DISK_FAILING, replace(part, name=_failure_of(part.name)), text)]
+        return [_fault(DISK_FAILING, part, f"{detail}; a silence for this wear does not hide a later failure")]
+    of_wear = _fault(DISK_FAILING, part, "its rated endurance is used up")
+    return [of_wear, _fault(DISK_FAILING, replace(part, name=_failure_of(part.name)), detail)]
+
+
+def _fault(finding: str, part: Part, detail: str) -> PartFault:
+    title = clean_line(f"{part.label} ({part.model or 'unknown model'}, serial number {part.serial or 'unknown'})", 300)
+    return PartFault(finding, replace(part, detail=detail), f"{title}: {detail}")
 
 
 def _gone(part: Part, disk: str) -> PartFault:
     """A failing disk that no longer answers has not got better. Its name in Linux may now be another disk's."""
     text = f"the failing disk {disk} no longer answers, and no other disk has taken its place"
-    return PartFault(DISK_FAILING, replace(part, label=""), text)
+    return PartFault(DISK_FAILING, replace(part, label="", detail=""), text)

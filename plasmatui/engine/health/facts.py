@@ -225,7 +225,7 @@ def _skewed(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
 def _finding(id_: str, now: float, evidence: Sequence[str]) -> Finding:
     kind = FINDINGS[id_]
     lines = tuple(clean_line(text, 300) for text in evidence[:EVIDENCE])
-    return Finding(kind.id, kind.severity, kind.cause, kind.remedy, now, lines)
+    return Finding(kind.id, kind.severity, kind.cause, kind.remedy, now, lines, is_polled=True)
 
 
 def group_state(

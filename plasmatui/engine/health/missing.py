@@ -123,9 +123,10 @@ class Comparison:
             if path in reported or path in on_demand or path in (self.now.mounted or ()):
                 continue
             if self.names is not None and self.names.lacks(disk):
-                yield _file_system_fault(STORAGE_MISSING, path, disk, f"the data disk {disk} of {path} is missing")
+                text = clean_line(f"the data disk {disk} of {path} is missing", 400)
+                yield PartFault(STORAGE_MISSING, _file_system(path, disk, "its data disk is missing"), text)
             elif path in self._needed_mounts:
-                yield _file_system_fault(STORAGE_MISSING, path, disk, f"{path} ({disk}) is not mounted")
+                yield _not_mounted(STORAGE_MISSING, path, disk)
 
     def _was_stopped_by_hand(self, array: str) -> bool:
         has_its_disks = any(member in self.devices for member in self.known.holdings.arrays[array])
@@ -161,14 +162,16 @@ def _mount_faults(entries: Collection[FstabEntry], finding: str) -> list[PartFau
         by_source.setdefault(entry.pool or entry.source, []).append(entry)
     faults = []
     for first, *others in by_source.values():
-        text = f"{first.path} ({first.source}) is not mounted"
-        if others:
-            text += f", and neither are {len(others)} more of {first.pool or 'that device'}"
-        faults.append(_file_system_fault(finding, first.path, first.source, text))
+        more = f", and neither are {len(others)} more of {first.pool or 'that device'}" if others else ""
+        faults.append(_not_mounted(finding, first.path, first.source, more))
     return faults
 
 
-def _file_system_fault(finding: str, path: str, source: str, text: str) -> PartFault:
+def _not_mounted(finding: str, path: str, source: str, more: str = "") -> PartFault:
+    part = _file_system(path, source, f"it is not mounted{more}")
+    return PartFault(finding, part, clean_line(f"{path} ({source}) is not mounted{more}", 400))
+
+
+def _file_system(path: str, source: str, detail: str) -> Part:
     serial = DiskNames("").part(path, source).serial
-    part = Part(clean_line(path, 200), PartKind.FILE_SYSTEM, serial=serial)
-    return PartFault(finding, part, clean_line(text, 400))
+    return Part(clean_line(path, 200), PartKind.FILE_SYSTEM, serial=serial, detail=clean_line(detail, 400))

@@ -227,6 +227,7 @@ def _fault(name: str, sensor: SensorReading, finding: str = PART_FAILED) -> Part
         label=_label(name),
         serial=sensor.serial,
         alias=sensor.name,
+        detail=", ".join((sensor.health, *sensor.states)),
     )
     serial = f" (serial number {sensor.serial})" if sensor.serial else ""
-    return PartFault(finding, part, f"{name}{serial}: {', '.join((sensor.health, *sensor.states))}")
+    return PartFault(finding, part, f"{name}{serial}: {part.detail}")

@@ -3,9 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.engine.health.part_faults import findings_of
+from plasmatui.cluster.result import ServiceHealth
+from plasmatui.engine.health.disk_faults import SMART, reading_of
+from plasmatui.engine.health.facts import service_findings
+from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, findings_of, with_reading
 from plasmatui.model.consequences import Consequences, Reboot
 from plasmatui.model.diagnosis import Cause
+from plasmatui.model.disk_health import DiskCondition, DiskHealth
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import LOGIN_REFUSED
 from plasmatui.model.judgement import judge
@@ -13,14 +17,18 @@ from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.next_step import ByHand
 from plasmatui.model.node import NodeState, PlanCheck
 from plasmatui.model.operation import NodePlan, Pace, Plan, RecoverOrder
-from plasmatui.model.parts import Part, PartFault, PartKind
+from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.repairs import DOWN
+from plasmatui.model.words import Health
+from plasmatui.nix.mirrors import DiskNames, parse_btrfs, parse_md, parse_zfs
 from plasmatui.report.brief import brief_lines
 from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.merged_steps import merged
+from plasmatui.report.operation_steps import basis_of
 from plasmatui.report.treatments import treatment_of
-from tests.support.states import STOPPED, node
+from plasmatui.storage.disk_contents import Contents
+from tests.support.states import STOPPED, failure, node
 from tests.unit.report.test_next_steps import site, stuck
 
 
@@ -39,27 +47,62 @@ def test_step_for_several_nodes_is_grammatical(text, shared):
     assert step.what == shared
 
 
-def text_of_disks(**lines):
-    parts = [PartFault("disk-failing", Part(key, PartKind.DISK, label="sdb", serial=key), lines[key]) for key in lines]
-    state = NodeState("n1", findings=tuple(findings_of(parts, ()).values()))
+def state_with(faults):
+    return NodeState("n1", findings=tuple(findings_of(faults, ()).values()))
+
+
+def text_of(state):
     return fault_text(state, judge(state).faults)
 
 
+def worn_disks(*serials):
+    disks = [DiskHealth("sdb", DiskCondition.FAILING, "ACME (X)", serial, ("it is worn",)) for serial in serials]
+    known = NodeParts(disks=dict.fromkeys(serials, KnownDisk(0.0)))
+    return reading_of(disks, known, lambda _: Contents("", "it holds /"), (), has_sleepers=False).faults
+
+
+LINK = "/dev/disk/by-id/ata-ACME_S123"
+NAMES = DiskNames(f"{LINK}\t../../sdb\n")
+MDSTAT = "md0 : active raid1 sdb2[1](F) sda2[0]\n  1024 blocks [2/1] [U_]\n"
+BTRFS = f"Total devices 2\n devid 1 size 9 path /dev/sda\n devid 2 size 0 path {LINK} MISSING\n"
+
+
 @pytest.mark.parametrize(
-    ("line", "evidence"),
+    ("faults", "evidence"),
     [
-        ("sdb (ACME X, serial number S123): it is worn", "sdb (ACME X): it is worn"),
-        ("sdb2 (/dev/disk/by-id/ata-ACME_S123) failed in md0", "sdb2 failed in md0"),
+        (worn_disks("S123"), "ACME (X): it is worn; it holds /"),
+        (parse_md(MDSTAT, NAMES).faults, "sdb2 failed in md0"),
+        (
+            parse_zfs(" pool: tank\n\t  /dev/sdb1 FAULTED 0 0 0\n", NAMES).faults,
+            "/dev/sdb1 of the pool tank is FAULTED",
+        ),
+        (
+            parse_btrfs({"/": BTRFS}, NAMES, {})[0].faults,
+            "btrfs / has 1 of 2 disks; disk 2 is missing; what is left is /dev/sda",
+        ),
     ],
 )
-def test_serial_number_is_named_once(line, evidence):
-    text = text_of_disks(S123=line)
-    assert (text.fact, text.evidence) == ("sdb failing, serial number S123", (evidence,))
+def test_serial_number_is_named_once(faults, evidence):
+    text = text_of(state_with(faults))
+    assert text.fact.endswith(", serial number S123")
+    assert text.evidence[0] == evidence
 
 
 def test_evidence_of_two_disks_says_which_has_which_serial_number():
-    lines = {"S1": "sda (serial number S1): it is worn", "S2": "sdb (serial number S2): it is worn"}
-    assert set(text_of_disks(**lines).evidence) == set(lines.values())
+    first, second = text_of(state_with(worn_disks("S1", "S2"))).evidence
+    assert "serial number S1" in first
+    assert "serial number S2" in second
+
+
+def test_fault_stored_by_an_earlier_version_keeps_its_whole_line():
+    fault = PartFault("disk-failing", Part("S1", PartKind.DISK, serial="S1"), "sdb (serial number S1): it is worn")
+    assert text_of(state_with([fault])).evidence == (fault.text,)
+
+
+def test_disk_that_has_vanished_does_not_show_its_last_reading():
+    known = with_reading(NodeParts(), Reading(SMART, worn_disks("S1")), 0.0)
+    gone = reading_of((), known, Contents, (), has_sleepers=False).faults
+    assert "no longer answers" in text_of(state_with(gone)).evidence[0]
 
 
 def test_every_step_by_hand_says_what_to_do():
@@ -78,18 +121,13 @@ def with_finding(state, **fields):
     return replace(state, findings=(replace(state.findings[0], **fields),))
 
 
-@pytest.mark.parametrize(
-    ("id_", "fields", "line", "has_cause"),
-    [
-        ("certificate-expired", {}, "iam: it has expired", False),
-        ("certificate-expired", {"stage": STOPPED}, "console n1:7: Permission denied", True),
-        ("clock-skew", {}, "its clock is about 4m ahead", False),
-        ("clock-skew", {}, "/var/log/dhcp.log:7: DHCPDISCOVER", True),
-    ],
-)
-def test_cause_is_shown_only_if_it_was_concluded_from_logs(id_, fields, line, has_cause):
-    state = with_finding(node("n1", id_, **fields), evidence=(line,))
-    assert bool(fault_text(state, judge(state).faults).cause) is has_cause
+@pytest.mark.parametrize("id_", ["certificate-expired", "clock-skew"])
+def test_cause_is_shown_only_if_it_was_concluded_from_logs(id_):
+    answer = ServiceHealth("n1", "iam", Health.OK, ends=1.0, skew=240.0)
+    polled = service_findings((answer,), 2.0, silence_wrong=True)[id_]
+    assert text_of(NodeState("n1", findings=(polled,))).cause == ""
+    logged = with_finding(node("n1", id_, stage=STOPPED), cause="The download has failed.")
+    assert text_of(logged).cause == "The download has failed."
 
 
 def test_step_does_not_repeat_a_refused_login():
@@ -98,6 +136,13 @@ def test_step_does_not_repeat_a_refused_login():
     step = site(state).next_step("n1")
     assert "SSH login fails" in step.fact
     assert below_fault(step, ("login-lost",)).fact == ""
+
+
+@pytest.mark.parametrize(("error", "is_quoted"), [("run-failed", True), ("activation-failed", False)])
+def test_step_quotes_the_output_of_a_command_but_no_journal(error, is_quoted):
+    failed = failure("reboot", error, runs_command=True)
+    failed = replace(failed, nodes=(replace(failed.nodes[0], evidence=("last words",)),))
+    assert ("last words" in basis_of("n1", failed).evidence) is is_quoted
 
 
 def test_recovery_does_not_promise_a_reboot():

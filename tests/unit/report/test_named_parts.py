@@ -1,14 +1,14 @@
 """The work for a fault names the parts that have this fault, and no others."""
 
-from plasmatui.model.findings import FINDINGS
 from plasmatui.model.judgement import Fault
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Part, PartKind, Verdict
 from plasmatui.report import treatments
+from tests.support.states import finding
 
 
-def fault(finding, part):
-    return Fault(Verdict.NEEDS_PART, FINDINGS[finding], (), Part(part, PartKind.DISK))
+def fault(id_, part):
+    return Fault(Verdict.NEEDS_PART, finding(id_), (), Part(part, PartKind.DISK))
 
 
 def test_parts_of_another_fault_are_not_named(monkeypatch):
