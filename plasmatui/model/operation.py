@@ -34,6 +34,7 @@ from plasmatui.model.step import PhaseRecord
 from plasmatui.model.step import Step as Step
 from plasmatui.model.step import StepRecord as StepRecord
 from plasmatui.model.system import Disk
+from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import OperationState, Power
 from plasmatui.model.words import StepResult as StepResult
 
@@ -146,6 +147,13 @@ class Summary(msgspec.Struct, frozen=True):
     agreement: str = ""
 
 
+class UnsafeStart(msgspec.Struct, frozen=True):
+    """A plan's warning against powering a machine on, and the BMC's reasons behind it."""
+
+    note: str
+    reasons: tuple[OffReason, ...]
+
+
 class NodePlan(msgspec.Struct, frozen=True):
     """The steps for one node, or the reason why it is skipped (no BMC, refused).
 
@@ -161,6 +169,7 @@ class NodePlan(msgspec.Struct, frozen=True):
         asks: what a person will certainly be asked after the node was disturbed, and how to avoid that; else empty.
         shared: those of the `details` that name their nodes, as values.
         hazards: those of the `notes` that speak against its steps.
+        unsafe_start: one of them, as a value.
     """
 
     node: str
@@ -179,6 +188,7 @@ class NodePlan(msgspec.Struct, frozen=True):
     asks: str = ""
     shared: tuple[SharedDetail, ...] = ()
     hazards: tuple[str, ...] = ()
+    unsafe_start: UnsafeStart | None = None
 
     def with_shared(self, details: Sequence[SharedDetail]) -> "NodePlan":
         return msgspec.structs.replace(

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, cast
 from msgspec import Struct, field
 from textual.dom import DOMNode
 
+from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import Role
 from plasmatui.report.conditions import Condition, Work
 from plasmatui.report.glyphs import Glyphs
@@ -53,8 +54,8 @@ class Context(Struct, eq=False):
     """The selection for which the key of the next step has opened a dialog. The step may take other nodes."""
     fault: tuple[TextLine, ...] = ()
     """The fault that has led to that dialog, and what to check before confirming its command."""
-    shown_hazards: frozenset[str] = frozenset()
-    """The hazards that are this very fault, so that the plan's summary need not repeat them."""
+    shown_off_reasons: frozenset[OffReason] = frozenset()
+    """Why the machine is off, if that is the fault. The plan's summary need not repeat it."""
     open_recipe: Callable[[], None] | None = None
     """Shows how to check it."""
     last_command: str = ""
@@ -134,7 +135,7 @@ class Context(Struct, eq=False):
     def forget_next_step(self) -> None:
         """Keep the warnings of a next step out of later dialogs."""
         self.meant, self.fault, self.open_recipe = frozenset(), (), None
-        self.shown_hazards = frozenset()
+        self.shown_off_reasons = frozenset()
 
     def disabled(self, action: Action) -> str:
         """Return why an action is unavailable now, "" if it is available."""

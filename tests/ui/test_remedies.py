@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
@@ -12,7 +12,6 @@ from plasmatui.client.orders import parse
 from plasmatui.model import wire
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findings import FINDINGS
-from plasmatui.model.hazards import hazards_of
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.next_step import ByHand
@@ -21,9 +20,10 @@ from plasmatui.model.operation import NodePlan, NodeRecord, Pace, Plan, PowerOrd
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.repairs import TREATMENTS
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
+from plasmatui.operations.runner.hazard_check import with_hazards
 from plasmatui.report.operation_steps import run
 from plasmatui.ui.nodes.remedies import RESCUE, label_of, offered, step_for
 from plasmatui.ui.screens.docs import DocsScreen
@@ -94,8 +94,9 @@ async def test_dialog_names_the_heat_once_and_still_warns_of_a_new_reason(cockpi
     state = world.states["node01"] = replace(world.states["node01"], findings=(found("power-lost"),), **off)
     if is_lid_opened:
         state = replace(state, why_off=WhyOff((OffReason.OPEN_LID,)))
-    (note,) = (each.text for each in hazards_of((Effect.POWERS_ON,), state, ()))
-    plan = Plan(PowerOrder(PowerAction.ON), (NodePlan("node01", notes=(note,), hazards=(note,)),), Pace(), "", 1)
+    power_on = NodePlan("node01", (Step("power", "Power on", "ipmi", 10.0, effect=Effect.POWERS_ON),))
+    nodes = await with_hazards((power_on,), Mock(is_rollout=False), Mock(state=lambda _: state, failed=tuple))
+    plan = Plan(PowerOrder(PowerAction.ON), nodes, Pace(), "", 1)
     world.planner = AsyncMock(**{"plan.return_value": plan})
     async with cockpit(world, (160, 40), grid=True) as ui:
         await ui.press("F")
@@ -201,6 +202,18 @@ async def test_a_lost_majority_is_one_problem_whose_key_switches_the_voter_on(co
             await ui.settle(lambda: ui.act)
             assert (ui.dialog.order(), ui.dialog.targets) == (PowerOrder(PowerAction.ON), ("node02",))
             await ui.press("escape")
+
+
+async def test_lagging_voter_has_one_step(cockpit):
+    world = calm()
+    members = tuple(MemberState(name, name, healthy=name != "node01") for name in ("node01", "node02", "node03"))
+    world.groups = (GroupState("etcd", members, "node02", 2, 3, 2, readable=True),)
+    lag = found("service-unhealthy", evidence=("etcd: it lags",), subjects=(Part("etcd", PartKind.SERVICE),))
+    findings = (found("quorum-at-risk"), replace(lag, severity=Severity.WARNING))
+    world.states["node01"] = replace(world.states["node01"], findings=findings)
+    async with cockpit(world, (160, 48), grid=True) as ui:
+        await ui.settle(lambda: "it lags" in ui.main.view.detail.pane.text)
+        assert ui.main.view.detail.pane.text.count("Check ") == 1
 
 
 async def test_a_node_that_was_rolled_back_is_not_told_to_go_back_again(cockpit):

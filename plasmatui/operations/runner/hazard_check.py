@@ -17,7 +17,7 @@ from plasmatui.model.evidence import accepts_login, unless_future
 from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
 from plasmatui.model.judgement import boot_fault
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodePlan, NodeRecord, Step
+from plasmatui.model.operation import NodePlan, NodeRecord, Step, UnsafeStart
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.typist import TYPING_TIMEOUT
 from plasmatui.model.words import StepResult
@@ -114,7 +114,8 @@ async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
         await _read_again(plan.node, site)  # or an old hazard would look new at the node's turn
     waits = Effect.STOPS_MACHINE in effects and not kind.urgent
     blockers = (await blockers_of(plan.node, site) if waits else None) or ()
-    hazards = hazards_of(effects, site.state(plan.node), site.failed(), blockers=blockers)
+    state = site.state(plan.node)
+    hazards = hazards_of(effects, state, site.failed(), blockers=blockers)
     is_wiped = Effect.DESTROYS in effects
     # Who gives a command for a node that is off or in a rescue means to end that.
     named = [each for each in hazards if each.kind is not HazardKind.TAKEN_OUT and not (is_wiped and each.is_lasting)]
@@ -123,6 +124,9 @@ async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
         notes[-1] += (
             f" It will not be restarted until that has finished, unless you add `--override {HazardKind.BUSY}`."
         )
+    unsafe = next((each for each in named if each.kind is HazardKind.UNSAFE_TO_START), None)
+    if unsafe is not None and state.why_off is not None:
+        plan = replace(plan, unsafe_start=UnsafeStart(unsafe.text, state.why_off.reasons))
     return replace(plan, notes=(*plan.notes, *notes), hazards=tuple(notes))
 
 

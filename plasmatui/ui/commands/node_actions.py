@@ -19,7 +19,7 @@ from plasmatui.text import shown
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.nodes import remedies
 from plasmatui.ui.nodes.facts import address_of
-from plasmatui.ui.nodes.fault_lines import dialog_lines, hazards_shown_by
+from plasmatui.ui.nodes.fault_lines import dialog_lines, off_reasons_shown_by
 from plasmatui.ui.nodes.ticket import ticket_text
 from plasmatui.ui.nodes.unit_log import failed_units
 from plasmatui.ui.operations.progress import at_work
@@ -98,7 +98,7 @@ class NodeActions:
                 self._main.operations.release(record)
         else:
             context.fault, context.open_recipe = dialog_lines(context, step), open_recipe
-            context.shown_hazards = hazards_shown_by(context, step)
+            context.shown_off_reasons = off_reasons_shown_by(context, step)
             self._open_dialog(offer, selection)
 
     def _open_recipe(self, recipe: Recipe, node: str, step: ByHand | None = None) -> None:

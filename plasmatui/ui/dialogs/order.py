@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from time import monotonic
 
-from msgspec.structs import replace
 from textual.await_complete import AwaitComplete
 from textual.widget import Widget
 from textual.widgets import Input
@@ -458,7 +457,7 @@ class OrderDialog(Confirm[Outcome]):
         if self._page == DETAILS:
             refusal = labelled({"Refused": [[(report.refusal(plan), "role-error")]] if plan.refused else []})
             return [*refusal, *decision_lines(glyph, plan, self._now), *detail_lines(plan)]
-        summary = summary_page(self.context, _without_notes(plan, self.context.shown_hazards), STEPS)
+        summary = summary_page(self.context, plan, STEPS)
         return [*self.reason_lines(), *self._step_warnings(), *summary]
 
     def reason_lines(self) -> list[TextLine]:
@@ -504,8 +503,3 @@ def _refusing_workloads(plan: Plan) -> tuple[str, ...]:
     if not all(each.services for each in refusals):
         return ()
     return tuple(sorted({service for each in refusals for service in each.services}))
-
-
-def _without_notes(plan: Plan, notes: frozenset[str]) -> Plan:
-    nodes = (replace(node, notes=tuple(each for each in node.notes if each not in notes)) for node in plan.nodes)
-    return replace(plan, nodes=tuple(nodes))

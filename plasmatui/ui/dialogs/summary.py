@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-from plasmatui.model.operation import Plan, RecoverOrder
+from msgspec.structs import replace
+
+from plasmatui.model.operation import NodePlan, Plan, RecoverOrder
 from plasmatui.model.order import traits_of
+from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import without_node
 from plasmatui.report import decision
 from plasmatui.report.brief import brief_lines
@@ -14,6 +17,7 @@ from plasmatui.ui.context import Context
 
 
 def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLine]:
+    plan = replace(plan, nodes=tuple(_without_shown_warning(node, context.shown_off_reasons) for node in plan.nodes))
     has_many_notes = traits_of(plan.order).has_many_notes
     lines = brief_lines(context.glyphs, plan, node_notes=not has_many_notes)
     taking = [node for node in plan.nodes if not node.skipped]
@@ -31,6 +35,14 @@ def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLin
         count = "1 note" if len(notes) == 1 else f"{len(notes)} notes"
         lines.append(text_line((details_key, "bold role-busy"), (f" shows {count}.", "role-warning")))
     return lines
+
+
+def _without_shown_warning(node: NodePlan, shown: frozenset[OffReason]) -> NodePlan:
+    """The warning stays if the plan has found a reason that the dialog does not show yet."""
+    warning = node.unsafe_start
+    if warning is None or not shown.issuperset(warning.reasons):
+        return node
+    return replace(node, notes=tuple(note for note in node.notes if note != warning.note))
 
 
 def _why_recover(context: Context, plan: Plan) -> list[TextLine]:

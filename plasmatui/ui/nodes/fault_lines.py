@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.hazards import HazardKind, hazards_of
+from plasmatui.model.evidence import OF_QUORUM
 from plasmatui.model.health import POWER_LOST
 from plasmatui.model.judgement import Fault, judge
 from plasmatui.model.next_step import ByHand, NextStep, Run
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import PartKind, Verdict
-from plasmatui.model.step import Effect
+from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import Health, Power
 from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.faults import by_finding, explained, explanation, faults_to_show, headlines, remarks_of
@@ -88,7 +88,9 @@ def fault_lines(
         if not blocks and (duty := duty_of(context, name)):
             body.append(text_line((f"   {_SENTENCES[duty]}", "")))
         if majority is None and own_step is not None:
-            body += step_once(context.situation.next_step(name, finding.id))
+            step = context.situation.next_step(name, finding.id)
+            if finding.id not in OF_QUORUM or not _is_only_for(name, step):  # or the voter's own fault has the step
+                body += step_once(step)
         blocks.append((headlines(glyph, state, faults, now), body))
     if majority is not None and not whole:
         head = text_line((f" {glyph['error']} {majority.state}  ", "bold role-error"), (majority.subject, ""))
@@ -106,6 +108,10 @@ def fault_lines(
         if finding.id not in without:
             lines += explained(glyph, of_node(finding, name), now, whole=whole)
     return lines
+
+
+def _is_only_for(name: str, step: NextStep | None) -> bool:
+    return isinstance(step, ByHand | Run) and step.nodes == (name,)
 
 
 def _is_of_units(fault: Fault) -> bool:
@@ -153,12 +159,12 @@ def dialog_lines(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
     return tuple(lines)
 
 
-def hazards_shown_by(context: Context, step: ByHand) -> frozenset[str]:
-    """Return the hazards that `dialog_lines` has as its fault. Any new reason that the plan finds differs."""
+def off_reasons_shown_by(context: Context, step: ByHand) -> frozenset[OffReason]:
+    """Return the reasons for a machine being off that `dialog_lines` shows as its fault."""
     if step.basis.finding != POWER_LOST or not step.basis.is_same_fact:
         return frozenset()
-    hazards = (each for node in step.nodes for each in hazards_of((Effect.POWERS_ON,), context.store.state(node), ()))
-    return frozenset(each.text for each in hazards if each.kind is HazardKind.UNSAFE_TO_START)
+    why_off = context.store.state(step.nodes[0]).why_off
+    return frozenset() if why_off is None else frozenset(why_off.reasons)
 
 
 def shows_step(context: Context, name: str, without: Collection[str]) -> bool:
