@@ -11,6 +11,8 @@ SETTLE = 10
 """After a reboot, etcd must find its group within this time."""
 
 TO_PLAIN_DEBIAN = """
+PATH=/usr/bin:/usr/sbin
+sed -i /^PATH=/d /etc/environment
 cp -rL /etc/static/ /etc/plain
 cp -r /run/current-system/www /www
 ln -sfn /etc/plain /etc/static
