@@ -81,7 +81,7 @@ REASONS = {
     LOST: (lose_disk, "file system"),
     UNMOUNTED: (lock_disk, "is not mounted"),
     COMMAND: (fail_command, "command"),
-    OUTAGE: (cut_off_with_a_neighbour, "the same time"),
+    OUTAGE: (cut_off_with_a_neighbour, "became unreachable at"),
     BUSY: (lambda scene: scene.fault("inhibitor"), "fwupd"),
     UNSAFE: (overheat, "overheated"),
 }

@@ -449,7 +449,7 @@ class RedfishHttp:
             return BmcError("bmc-auth", message)
         words = {one.rpartition(".")[2] for one in ids}
         if IN_POST_MESSAGE in words:
-            advice = "the machine is in its power-on self-test; wait for its end, or switch the machine off"
+            advice = "the machine is in its power-on self-test; wait for it to finish, or switch the machine off"
             return InPostError("rejected", f"{message} ({advice})")
         id_ = "unsupported" if answer.status in _NOT_OFFERED else "rejected"
         if answer.status == 503:

@@ -326,6 +326,7 @@ findings:
         match: 'certificate has expired(?! or is not yet valid: current time \S+ is before)'
         cause: >-
           The machine downloads from a server whose TLS certificate has expired: {line}
+        remedy: Renew that server's certificate. Also check the node's clock.
         example:
           - 'curl: (60) SSL certificate problem: certificate has expired'
 

@@ -15,8 +15,8 @@ findings:
     cause: >-
       The node did not begin to activate the new system. That system is not marked as rejected, so you can retry it.
     remedy: >-
-      If another activation is running, wait for its end. If a NixOS pre-switch check failed, correct what it reports.
-      Then run the command again.
+      If another activation is running, wait for it to finish. If a NixOS pre-switch check failed, correct what it
+      reports. Then run the command again.
     seen: switch-to-configuration cannot take its lock, or one of its pre-switch checks fails.
     example:
       - 'node04: another activation is running on the node; nothing was changed on it'

@@ -58,8 +58,9 @@ class _FromDisk(Goal):
         if boot.outcome == "installer-up":
             raise NodeFailedError(
                 TO_NETWORK,
-                f"{work.node} came up in the installer instead of the system on its disk. Run `plasmatui bootdev disk "
-                f"{work.node} --persistent`, or change the boot order in its firmware.",
+                f"{work.node} came up in the installer instead of the system on its disk.",
+                remedy=f"Run `plasmatui bootdev disk {work.node} --persistent`, or change the boot order in its "
+                "firmware.",
             )
         if boot.error is not None and boot.error.id == OTHER_SYSTEM:
             raise failure_of(work.node, boot.error)

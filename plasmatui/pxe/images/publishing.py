@@ -324,7 +324,7 @@ def locked(directory: Path, what: str) -> Iterator[None]:
         except BlockingIOError:
             holder = file.read(20).decode("ascii", "replace").strip()
             who = f", process {holder}" if holder.isdigit() else ""
-            raise StoreError(f"{what} runs already{who}: {directory}", "wait for its end") from None
+            raise StoreError(f"{what} runs already{who}: {directory}", "wait for it to finish") from None
         file.truncate(0)
         with contextlib.suppress(OSError):  # disk full: the process id is only informative
             file.write(f"{os.getpid()}\n".encode())

@@ -20,7 +20,7 @@ class WrongDocumentError(ValueError):
 
 
 def _refuse(name: str) -> object:
-    raise ValueError(f"{name} is no JSON")
+    raise ValueError(f"{name} is not valid JSON")
 
 
 class Document:

@@ -353,7 +353,7 @@ class _Filler:
         values = [self._operand(operand, dot) for operand in command.operands]
         if not command.function:
             if piped:
-                raise TemplateError("a value in a pipeline is no function")
+                raise TemplateError("a value in a pipeline is not a function")
             return values[0]
         try:
             return FUNCTIONS[command.function](*values, *piped)
