@@ -24,7 +24,7 @@ from plasmatui.model.power_report import PowerRecord
 from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import without_node
-from plasmatui.report.faults import fault_words, parts_of, serials_of
+from plasmatui.report.faults import fault_words, fits_on_tile, parts_of, serials_of
 from plasmatui.report.finding import SHOWN, gist
 
 _LAST_RELATIVE_STAMP: Final = 0x20000000
@@ -83,7 +83,8 @@ def _without_serial(fault: Fault) -> Fault:
     part = fault.part
     if part is None or not (part.serial and part.detail):
         return fault
-    return replace(fault, evidence=(f"{part.model}: {part.detail}" if part.model else part.detail,))
+    name = "" if fits_on_tile(part) else part.short_name
+    return replace(fault, evidence=(": ".join(filter(None, (name, part.model, part.detail))),))
 
 
 def fix_of(finding: Finding) -> str:

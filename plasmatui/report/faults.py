@@ -132,6 +132,11 @@ def are_crashed_checks(faults: Sequence[Fault]) -> bool:
     return all(each.part is not None and each.part.is_check for each in faults)
 
 
+def fits_on_tile(part: Part) -> bool:
+    """Whether `fault_words` calls a part by its name, and not only by its kind."""
+    return len(part.short_name) <= _LONGEST_NAME
+
+
 def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
     """Name the first of these faults in a few words, and count further parts: `down`, `PSU2 fault +1`."""
     finding = faults[0].finding
@@ -145,7 +150,7 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
     if _named_part(faults[0]) is not None:
         part, *others = parts_of(faults)
         kind = "PSU" if part.kind is PartKind.SUPPLY else words_of(part.kind)
-        name = part.short_name if len(part.short_name) <= _LONGEST_NAME else kind
+        name = part.short_name if fits_on_tile(part) else kind
         more = f" +{len(others)}" if others else ""
         return f"{clean_line(name)} {_state_of(part, faults)}{more}"
     if finding.id in _OF_SERVICES and finding.subjects:

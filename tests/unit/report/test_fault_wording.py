@@ -94,6 +94,12 @@ def test_evidence_of_two_disks_says_which_has_which_serial_number():
     assert "serial number S2" in second
 
 
+def test_part_with_a_long_name_is_still_named():
+    part = Part("Physical Disk 0:1:3", PartKind.DISK, serial="S1", detail="critical")
+    text = text_of(state_with([PartFault("part-failed", part, "Physical Disk 0:1:3 (serial number S1): critical")]))
+    assert (text.fact, text.evidence) == ("disk fault, serial number S1", ("Physical Disk 0:1:3: critical",))
+
+
 def test_fault_stored_by_an_earlier_version_keeps_its_whole_line():
     fault = PartFault("disk-failing", Part("S1", PartKind.DISK, serial="S1"), "sdb (serial number S1): it is worn")
     assert text_of(state_with([fault])).evidence == (fault.text,)
