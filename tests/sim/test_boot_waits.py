@@ -17,6 +17,7 @@ from plasmatui.model.operation import (
     UndrainOrder,
     UpdateOrder,
 )
+from plasmatui.model.wire import StartOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule, StepResult
 from plasmatui.operations.members import last_good
 from plasmatui.operations.power import boot_wait
@@ -143,7 +144,7 @@ def test_boot_that_ends_in_the_installer_ends_its_order_within_a_minute(order, f
         row = rig.run(prepared)
         wait = step_of(row, step)
         assert (row.state, row.error) == (FAILED, "rebooted-to-network"), row.message
-        assert "boot order" in row.message
+        assert "boot order" in row.remedy
         assert wait.end - wait.begin < 60
 
 
@@ -157,7 +158,11 @@ def test_boot_of_a_recovery_that_stops_ends_it_within_a_minute(step, fault, monk
         rig.site.rack.fault(NODE, "generation-unbootable")
         power_step = "power-up" if step == "wait-installer" else "boot-good"
         rig.before[power_step] = lambda: rig.site.rack.rack.set_fault(NODE, fault)
-        assert_ends_as_its_timeline(rig, rig.run(RecoverOrder()), step, 60, error="not-recovered")
+        plan = rig.operator.plan(RecoverOrder(), NODE)
+        # As with --yes. A person would be asked before the downgrade.
+        started = rig.operator.ask(StartOrder(plan.order, (NODE,), plan.pace, unattended=True))
+        (row,) = rig.operator.ended(started.operation.number, 4000).nodes
+        assert_ends_as_its_timeline(rig, row, step, 60, error="not-recovered")
 
 
 @pytest.mark.parametrize(
