@@ -20,9 +20,17 @@ OF_LOGIN: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 POWER_CUT: Final = "power-cut"
 
 ERRORS_WITH_JOURNAL: Final = frozenset(
-    ("activation-failed", "service-silent", "service-unhealthy", "certificate-expired", "certificate-untrusted")
+    (
+        "activation-failed",
+        "service-silent",
+        "service-unhealthy",
+        "certificate-expired",
+        "certificate-untrusted",
+        "quorum-at-risk",
+        "not-recovered",
+    )
 )
-"""The evidence of these errors quotes a unit's journal. That can contain secrets, so it stays out of alerts."""
+"""The evidence of these errors may quote a unit's journal. That can contain secrets, so it stays out of alerts."""
 
 
 class FailedOperation(msgspec.Struct, frozen=True):

@@ -83,7 +83,7 @@ def problem_lines(faults: Mapping[Subject, Fault], now: float, situation: Situat
         else:
             yield from _facts_and_evidence(own, situation.states if situation is not None else {}, now)
         steps = _next_steps(subjects, situation)[:MAX_STEPS] if situation is not None else []
-        if not steps or fix_of(own[subjects[0]].finding):
+        if remedy and (not steps or fix_of(own[subjects[0]].finding)):
             yield f"  {remedy.replace('NODE', nodes)}"
         for step in steps:
             rest = below_fault(step, (id_,), (operation,))

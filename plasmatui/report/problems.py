@@ -274,6 +274,8 @@ def _of_failed(failure: FailedOperation, states: Mapping[str, NodeState]) -> Ite
     back = ", which rolled back" if set(names) <= set(failure.went_back) else ""
     left = f"; {len(failure.not_begun)} not started" if failure.not_begun else ""
     finding = finding_of(rows, failure.number, failure.end)
+    if back and not rows[0].remedy:  # the catalogue's remedy is for a node that still has the fault
+        finding = replace(finding, remedy="")
     yield Problem(
         f"operation {failure.number}",
         Source.FAILED,

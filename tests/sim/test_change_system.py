@@ -117,6 +117,9 @@ def test_broken_system_does_not_pass_the_gate(rack, node, flaw, options, says):
     record = update(rack, node, flaw, **options)
     assert record.state is FAILED, told(record)
     assert says in record.nodes[0].message
+    assert "; unit extra.service" not in record.nodes[0].message
+    assert record.nodes[0].evidence[0].startswith("extra.service: ")
+    assert says not in " ".join(record.nodes[0].evidence)
     assert "healthy again" in record.nodes[0].message
     assert system.current is system.generations[system.chosen].build is was
 

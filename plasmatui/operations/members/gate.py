@@ -30,7 +30,7 @@ from plasmatui.operations.members.verdict import (
     problems,
     runs_after_restart,
 )
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.endings import EVIDENCE, NodeFailedError
 from plasmatui.operations.runner.running_command import require_command_ended
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
@@ -343,9 +343,14 @@ async def _own_check(work: NodeWork) -> str:
 
 
 async def _failure(work: NodeWork, found: list[Problem], *, offers_ignore: bool) -> NodeFailedError:
-    """Return the error, with the last journal lines of the first service or unit that is wrong."""
-    lines = [each.text for each in found]
-    summary = f"{work.node}: {'; '.join(lines[:3])}"
+    """Return the error, with the last journal lines of the first service or unit that is wrong. Its evidence
+    does not repeat its message, so that views have room for those lines."""
+    by_subject: dict[str, str] = {}
+    for each in found:
+        by_subject.setdefault(each.subject or each.text, each.text)
+    texts = list(by_subject.values())
+    summary = f"{work.node}: {'; '.join(texts[:3])}"
+    journal: list[str] = []
     if subject := next((each.subject for each in found if each.subject), ""):
         service = work.site.inventory().services.get(subject)
         unit = service.unit_name if service is not None else subject
@@ -354,8 +359,10 @@ async def _failure(work: NodeWork, found: list[Problem], *, offers_ignore: bool)
         argv = ("journalctl", f"--unit={unit}", "--lines=3", "--output=cat", "--no-pager")
         with contextlib.suppress(CommandError):
             output = (await system(work).run(argv, limit=QUERY_TIMEOUT)).out.decode(errors="replace")
-            lines += [f"{subject}: {clean_line(line, 200)}" for line in output.splitlines()[-3:]]
-    return NodeFailedError(found[0].id, summary, tuple(lines))
+            # systemd's own lines begin with the unit's name.
+            lines = (line.removeprefix(f"{unit}: ") for line in output.splitlines()[-3:])
+            journal = [f"{subject}: {clean_line(line, 200)}" for line in lines]
+    return NodeFailedError(found[0].id, summary, (*journal, *texts[3:])[:EVIDENCE])
 
 
 def _summary(sample: Sample, stayed: int) -> str:

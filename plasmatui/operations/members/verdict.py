@@ -152,7 +152,7 @@ def runs_after_restart(units: Units) -> dict[str, str]:
 
 def how_to_ignore(unit: str) -> str:
     """Return the advice for a unit that fails the health gate."""
-    return f"To accept that, give --ignore-unit {unit}, or list it in policy.ignore_units"
+    return f"To accept that, add --ignore-unit {unit}, or list it in policy.ignore_units"
 
 
 def regressions(sample: Sample, before: NodeHealth) -> list[Problem]:

@@ -63,9 +63,8 @@ async def _gate(work: NodeWork, change: Change, *, last: bool) -> str:
         if await lost_storage(work, change.before, sample.units):
             raise
         if method.purpose is Purpose.ATTEMPT:
-            raise NodeFailedError(
-                NO_HELP, f"{work.node}: the rollback to the previous system did not help", error.evidence
-            ) from None
+            text = f"{work.node}: the rollback to the previous system did not help"
+            raise NodeFailedError(NO_HELP, text, (error.message, *error.evidence)) from None
         return "; ".join(each.text for each in left[:3])
     return ""
 

@@ -26,6 +26,7 @@ from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.merged_steps import merged
 from plasmatui.report.operation_steps import basis_of
+from plasmatui.report.problems import problems
 from plasmatui.report.treatments import treatment_of
 from plasmatui.storage.disk_contents import Contents
 from tests.support.states import STOPPED, failure, node
@@ -149,6 +150,16 @@ def test_step_quotes_the_output_of_a_command_but_no_journal(error, is_quoted):
     failed = failure("reboot", error, runs_command=True)
     failed = replace(failed, nodes=(replace(failed.nodes[0], evidence=("last words",)),))
     assert ("last words" in basis_of("n1", failed).evidence) is is_quoted
+
+
+@pytest.mark.parametrize(
+    ("went_back", "own_remedy", "has_remedy"), [((), "", True), (("n1",), "", False), (("n1",), "Free /boot.", True)]
+)
+def test_general_remedy_is_omitted_after_a_rollback(went_back, own_remedy, has_remedy):
+    failed = failure("update", "activation-failed", went_back=went_back)
+    failed = replace(failed, nodes=(replace(failed.nodes[0], remedy=own_remedy),))
+    (problem,) = problems({"n1": node("n1")}, (), (), (failed,), (), 200.0)
+    assert bool(problem.finding.remedy) is has_remedy
 
 
 def test_recovery_does_not_promise_a_reboot():
