@@ -64,7 +64,7 @@ def fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> F
         log_lines = (": ".join(filter(None, gist(line))) for line in finding.evidence[:SHOWN])
         return FaultText(fact, finding.cause, tuple(dict.fromkeys(log_lines)), fix)
     if len(parts_of(faults)) == 1:  # with several, each line must say which part it is about
-        faults = [_without_serial(fault) for fault in faults]
+        faults = [_without_serial(fault, serials) for fault in faults]
     lines = [line for fault in faults for line in _evidence(state, fault, now, is_alone=len(faults) == 1)]
     if finding.id in OF_SERVICES:
         lines[:0] = (f"{unit}: {ending}" for unit, ending in state.units_down.endings)
@@ -78,10 +78,10 @@ def _is_read_by_monitoring(state: NodeState, finding: Finding) -> bool:
     return bool(finding.id in ACTIONS or finding.subjects or machine_word(finding.id))
 
 
-def _without_serial(fault: Fault) -> Fault:
+def _without_serial(fault: Fault, shown: str) -> Fault:
     """The model stays, because a person needs it to order a spare."""
     part = fault.part
-    if part is None or not (part.serial and part.detail):
+    if part is None or not shown or part.serial != shown or not part.detail:
         return fault
     name = "" if fits_on_tile(part) else part.short_name
     return replace(fault, evidence=(": ".join(filter(None, (name, part.model, part.detail))),))

@@ -95,6 +95,13 @@ def test_evidence_of_two_disks_says_which_has_which_serial_number():
     assert "serial number S2" in second
 
 
+def test_missing_disk_keeps_its_serial_number_if_the_headline_names_another():
+    reading, _ = parse_btrfs({"/": f"{BTRFS}[/dev/sda].read_io_errs 3\n"}, NAMES, {})
+    text = text_of(state_with(reading.faults))
+    assert text.fact == "sda mirror fault"
+    assert LINK in text.evidence[1]
+
+
 def test_part_with_a_long_name_is_still_named():
     part = Part("Physical Disk 0:1:3", PartKind.DISK, serial="S1", detail="critical")
     text = text_of(state_with([PartFault("part-failed", part, "Physical Disk 0:1:3 (serial number S1): critical")]))
