@@ -34,9 +34,10 @@ def part(finding, name, kind, text="it has failed", **fields):
 
 SUPPLY = part("part-failed", "PSU2 Status", PartKind.SUPPLY, label="PSU2")
 LINK = f"sdb2 (/dev/disk/by-id/ata-SAMSUNG_MZQL21T9HCJR-00A07_{SERIAL}) failed in md126"
+DETAIL = "sdb2 failed in md126"
 DISK = (
-    part("mirror-degraded", "sdb2", PartKind.DISK, LINK, label="sdb", serial=SERIAL, group="md126"),
-    part("mirror-degraded", "sdb3", PartKind.DISK, LINK, label="sdb", serial=SERIAL, group="md127"),
+    part("mirror-degraded", "sdb2", PartKind.DISK, LINK, label="sdb", serial=SERIAL, detail=DETAIL, group="md126"),
+    part("mirror-degraded", "sdb3", PartKind.DISK, LINK, label="sdb", serial=SERIAL, detail=DETAIL, group="md127"),
     part("mirror-degraded", "md126", PartKind.ARRAY, "md126 (raid1) has 1 of 2 disks"),
 )
 
