@@ -26,6 +26,7 @@ from plasmatui.operations.members.accept import way_back
 from plasmatui.operations.members.condition import LOOK_LIMIT, Condition, observe, why_boot_stopped
 from plasmatui.operations.members.downgrade import RISK, confirm_downgrade, is_started_for_failed_boot
 from plasmatui.operations.members.other_voters import wait_for_voters
+from plasmatui.operations.members.panic_loop import wait_out_restart
 from plasmatui.operations.members.rolling import TURN_LIMIT, LeftOutError, in_maintenance, out_steps, was_drained
 from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
@@ -314,7 +315,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     """
     was_down = bool(work.recall("diagnose", bool))  # as an earlier engine has found it
     is_resumed = work.history.was_done("diagnose")
-    now = await work.look("diagnose", lambda: observe(work.node, work.site))
+    now = await work.look("diagnose", lambda: _observe_past_restart(work))
     may_downgrade = not is_resumed and is_started_for_failed_boot(work, now)
     was_down = was_down or not now.accepts_login
     work.keep("diagnose", was_down)
@@ -343,6 +344,15 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     else:
         text = f"{work.node} is still unhealthy after {done or 'the check'}. {reason}"
     raise NodeFailedError("not-recovered", text, now.lines())
+
+
+async def _observe_past_restart(work: NodeWork, *, needs_stopped_boot: bool = False) -> Condition:
+    """Observe the node, but not in the self-test between two panics, where no repair would seem to apply."""
+    now = await observe(work.node, work.site)
+    may_be_restarting = now.cause is Cause.BUSY or (needs_stopped_boot and now.cause is Cause.BOOTING)
+    if may_be_restarting and await wait_out_restart(work):
+        return await observe(work.node, work.site)
+    return now
 
 
 def _next_repair(now: Condition, tried: set[Repair], *, was_down: bool) -> Repair | None:
@@ -390,7 +400,7 @@ async def _tried(
 
     async def why_not() -> str:
         nonlocal latest
-        latest = await observe(work.node, work.site)
+        latest = await _observe_past_restart(work, needs_stopped_boot=repair is Repair.LAST_GOOD)
         is_same = latest.untried_repair(tried) is repair and latest.accepts_login == now.accepts_login
         if is_same and (repair is not Repair.REBOOT or latest.accepts_login or await _may_restart(work)):
             return ""
