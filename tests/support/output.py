@@ -59,11 +59,12 @@ def violations(data: bytes) -> list[str]:
 
     Modes are set before the first frame and taken back after the last one; in between, the frame marks are the only
     modes. So a machine that sets one that we use ourselves is found out as well. A frame during which the process was
-    stopped ends after the terminal was set up again; a whole one follows.
+    stopped ends after the terminal was set up again; a whole one follows. Frames have no marks until the terminal has
+    answered the first query for them, which a busy machine delays.
     """
     found: list[str] = []
     phase = "setup"
-    begun = False
+    begun = was_asked = has_marks = False
     for token in tokens(data):
         if phase == "setup" and token.text == FRAME:
             phase = "frames"
@@ -73,7 +74,10 @@ def violations(data: bytes) -> list[str]:
             phase = "setup"
         begun = token.text == FRAME or (begun and token.text != _FRAME_END)
         ends_frame = phase == "setup" and (begun or token.text == _FRAME_END)
-        if not _is_allowed(token, phase) and not (ends_frame and _is_allowed(token, "frames")):
+        was_asked |= token.text == "\x1b[?2026$p"
+        has_marks |= token.text == FRAME
+        may_draw = ends_frame or (was_asked and not has_marks)
+        if not _is_allowed(token, phase) and not (may_draw and _is_allowed(token, "frames")):
             found.append(repr(token.text[:60]))
     return found
 
