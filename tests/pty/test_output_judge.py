@@ -59,6 +59,8 @@ def test_modes_styles_and_picture() -> None:
 
 def test_frame_before_the_terminals_answer_may_draw_but_do_nothing_else():
     query, frame = b"\x1b[?2026$p", b"\x1b[1;1H\x1b[38;5;252mnode01"
-    assert violations(query + frame) == []
-    assert len(violations(frame + query)) == 2
-    assert len(violations(query + frame + b"\x1b]52;c;cm0=\x07")) == 1
+    marked = b"\x1b[?2026h\x1b[?2026l"
+    assert violations(query + frame + marked) == []
+    assert len(violations(query + frame)) == 2
+    assert len(violations(frame + query + marked)) == 2
+    assert len(violations(query + frame + b"\x1b]52;c;cm0=\x07" + marked)) == 1

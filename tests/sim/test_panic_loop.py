@@ -51,3 +51,18 @@ def test_node_that_only_keeps_printing_after_a_panic_is_not_reset(monkeypatch):
         commands = rig.machine.counters.orders
         assert "still printing" in rig.run(RecoverOrder()).message
         assert rig.machine.counters.orders == commands
+
+
+def test_node_that_is_powered_off_during_the_wait_stays_off(monkeypatch):
+    async def power_off():
+        rig.machine.order(PowerAction.OFF)
+
+    with boot_rig() as rig:
+        panic_and_print(rig, monkeypatch, restarts=False)
+        rig.site.do(asyncio.sleep(70))
+        number = rig.operator.start(RecoverOrder(), NODE)
+        rig.operator.wait(number, "the wait", lambda _: any("may be restarting" in each for each in rig.log), 300)
+        rig.site.do(power_off())
+        record = rig.operator.wait(number, "a question", lambda now: now.nodes[0].question or now.state.ended, 300)
+        assert "on purpose" in record.nodes[0].question, record.nodes[0].message
+        assert not rig.machine.powered

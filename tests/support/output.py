@@ -65,6 +65,7 @@ def violations(data: bytes) -> list[str]:
     found: list[str] = []
     phase = "setup"
     begun = was_asked = has_marks = False
+    gets_answer = FRAME.encode() in data
     for token in tokens(data):
         if phase == "setup" and token.text == FRAME:
             phase = "frames"
@@ -76,7 +77,7 @@ def violations(data: bytes) -> list[str]:
         ends_frame = phase == "setup" and (begun or token.text == _FRAME_END)
         was_asked |= token.text == "\x1b[?2026$p"
         has_marks |= token.text == FRAME
-        may_draw = ends_frame or (was_asked and not has_marks)
+        may_draw = ends_frame or (gets_answer and was_asked and not has_marks)
         if not _is_allowed(token, phase) and not (may_draw and _is_allowed(token, "frames")):
             found.append(repr(token.text[:60]))
     return found

@@ -69,30 +69,31 @@ BTRFS = f"Total devices 2\n devid 1 size 9 path /dev/sda\n devid 2 size 0 path {
 
 
 @pytest.mark.parametrize(
-    ("faults", "evidence"),
+    ("faults", "fact", "evidence"),
     [
-        (worn_disks("S123"), "ACME (X): it is worn; it holds /"),
-        (parse_md(MDSTAT, NAMES).faults, "sdb2 failed in md0"),
+        (worn_disks("S123"), "sdb failing", "ACME (X): it is worn; it holds /"),
+        (parse_md(MDSTAT, NAMES).faults, "sdb mirror fault", "sdb2 failed in md0"),
         (
             parse_zfs(" pool: tank\n\t  /dev/sdb1 FAULTED 0 0 0\n", NAMES).faults,
+            "sdb mirror fault",
             "/dev/sdb1 of the pool tank is FAULTED",
         ),
         (
             parse_btrfs({"/": BTRFS}, NAMES, {})[0].faults,
+            "btrfs / fault",
             "btrfs / has 1 of 2 disks; disk 2 is missing; what is left is /dev/sda",
         ),
     ],
 )
-def test_serial_number_is_named_once(faults, evidence):
+def test_serial_number_is_named_once(faults, fact, evidence):
     text = text_of(state_with(faults))
-    assert text.fact.endswith(", serial number S123")
-    assert text.evidence[0] == evidence
+    assert (text.fact, text.evidence[0]) == (f"{fact}, serial number S123", evidence)
+    assert len(text.evidence) == len(faults)
 
 
 def test_evidence_of_two_disks_says_which_has_which_serial_number():
-    first, second = text_of(state_with(worn_disks("S1", "S2"))).evidence
-    assert "serial number S1" in first
-    assert "serial number S2" in second
+    lines = tuple(f"sdb (ACME (X), serial number {serial}): it is worn; it holds /" for serial in ("S1", "S2"))
+    assert text_of(state_with(worn_disks("S1", "S2"))).evidence == lines
 
 
 def test_missing_disk_keeps_its_serial_number_if_the_headline_names_another():
