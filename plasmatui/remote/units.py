@@ -21,7 +21,7 @@ FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=jso
 
 _PROPERTIES: Final = (
     "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart,RuntimeMaxUSec,"
-    "ExecMainCode,ExecMainStatus,"
+    "ExecMainCode,ExecMainStatus,TriggeredBy,"
     "RestartForceExitStatus,ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic,"
     "InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic,ActiveExitTimestampMonotonic"
 )
@@ -53,7 +53,8 @@ class Unit:
     `has_started`: its last run has become active.
     `began`: when its last run began, in seconds after the kernel's start, or 0 if that is not known.
     `was_told_to_stop`: systemd has ended its last run, as opposed to its main process exiting first.
-    `ending`: how its last run has failed, such as "exit status 1"."""
+    `ending`: how its last run has failed, such as "exit status 1".
+    `has_timer`: a timer starts it."""
 
     active: str
     sub: str = ""
@@ -68,6 +69,7 @@ class Unit:
     began: float = 0.0
     was_told_to_stop: bool = False
     ending: str = ""
+    has_timer: bool = False
 
     def is_planned_end(self, result: object) -> bool:
         """systemd calls the end at `RuntimeMaxSec=` a timeout. A unit whose start times out is never active."""
@@ -249,6 +251,7 @@ def parse_units(output: bytes) -> Units:
             _began(values),
             _was_told_to_stop(values),
             _ending(values),
+            any(trigger.endswith(".timer") for trigger in values.get("TriggeredBy", "").split()),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
     booting = state.strip() in (b"initializing", b"starting")

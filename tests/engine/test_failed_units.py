@@ -47,6 +47,16 @@ async def test_a_failed_unit_is_a_warning_at_once_and_an_alert_after_two_minutes
     assert await site.told(120) == [["RESOLVED n001: unit-failed db.service"]]
 
 
+@pytest.mark.parametrize(("trigger", "grace"), [("db.socket db.timer", 720), ("db.socket", 120)])
+async def test_only_the_job_of_a_timer_gets_twelve_minutes(site, machine, trigger, grace):
+    machine.units["db.service"] = {"ActiveState": "failed", "SubState": "failed", "TriggeredBy": trigger}
+    fail(machine, "db.service")
+    await site.looks.check_machines()
+    assert verdict(site) == "warning"
+    assert await site.told(grace - 5) == []
+    assert await site.told(45) == FAILED
+
+
 async def test_a_unit_that_recovers_is_quiet(site, machine):
     fail(machine, "db.service")
     await site.looks.check_machines()

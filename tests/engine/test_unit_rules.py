@@ -52,6 +52,45 @@ def test_trouble_raises_an_alert_once_it_has_outlasted_the_grace(readings):
         assert (node.read(second, units), node.history.recheck) == (finding, recheck), second
 
 
+def timer_job(active, sub="", *, age=5.0, restarts=0):
+    unit = Unit(active, sub, restarts=restarts, id="job", began=5000.0 - age, has_timer=True)
+    return Units(failed=("job",) * (active == "failed"), loaded={"job": unit}, uptime=5000.0)
+
+
+JOB_FAILED, JOB_RUNS = timer_job("failed"), timer_job("active", "running")
+
+
+@pytest.mark.parametrize(
+    ("between", "finding"),
+    [
+        ([], ALERT),
+        ([timer_job("activating", "start")], ALERT),
+        ([JOB_RUNS], ALERT),
+        ([JOB_RUNS, timer_job("inactive")], WARNING),
+        ([timer_job("active", "running", age=720.0)], WARNING),
+    ],
+)
+def test_job_of_a_timer_raises_an_alert_after_twelve_minutes_without_a_good_run(between, finding):
+    node = Node()
+    assert node.read(0, JOB_FAILED) == WARNING
+    for units in between:
+        node.read(300, units)
+    assert [node.read(719, JOB_FAILED), node.read(720, JOB_FAILED)] == [WARNING, finding]
+
+
+def test_job_that_runs_again_is_read_until_its_run_has_ended():
+    node = Node()
+    node.read(0, JOB_FAILED)
+    assert (node.read(300, JOB_RUNS), node.history.recheck) == ("", 60)
+    assert (node.read(360, timer_job("inactive")), node.history.recheck) == ("", None)
+
+
+def test_crash_loop_of_a_daemon_that_a_timer_has_started_gets_two_minutes():
+    node = Node()
+    found = [node.read(60 * minute, timer_job("active", restarts=3 * minute)) for minute in range(4)]
+    assert found == ["", WARNING, WARNING, ALERT]
+
+
 def test_good_run_ends_a_series_of_crashes():
     node = Node()
     assert [node.read(0, job()), node.read(60, job(3))] == ["", WARNING]

@@ -19,6 +19,9 @@ UNITS: Final = "units"
 GRACE: Final = 120.0
 """Seconds in which a unit may recover without an alert."""
 
+TIMER_GRACE: Final = 720.0
+"""The same for a timer's job, whose next run may succeed: `GRACE` and one periodic reading. A crash loop gets less."""
+
 RECHECK: Final = 60.0
 """Seconds until a unit that was restarted is read again."""
 
@@ -112,12 +115,17 @@ class UnitHistory:
         unwell = {name for name in down | frequent | worse if not is_ignored(name, ignored)}
         better = {name for name in standing.keys() - unwell if not is_ignored(name, ignored)}
         undecided = {name for name in better if _is_undecided(name, units)}
-        self._failed_since = {name: self._failed_since.get(name, now) for name in (down & unwell) | undecided}
+        # A job of Type=simple is active while it runs. If that restarted its grace, it could fail at every run unheard.
+        running_again = {name for name in self._failed_since if _is_running_job(name, units)}
+        if running_again:
+            self._recheck_within(RECHECK)
+        unrecovered = (down & unwell) | undecided | running_again
+        self._failed_since = {name: self._failed_since.get(name, now) for name in unrecovered}
 
         faults = []
         for name in sorted(unwell.difference(explained), key=lambda each: (each not in standing, each))[:MAX_FAULTS]:
             is_inherited = name in (known.inherited_units or ())
-            is_lasting = name in alerted or (not is_inherited and self._has_lasted(name, now))
+            is_lasting = name in alerted or (not is_inherited and self._has_lasted(name, _grace(name, units), now))
             finding = UNIT_FAILED if is_lasting else UNIT_WARNING
             has_failed = name in down or self._restarts[name].crashes >= LOOP_RESTARTS
             if has_failed:
@@ -163,13 +171,13 @@ class UnitHistory:
                 self._recheck_within(RECHECK)
             self._restarts[name] = restarts
 
-    def _has_lasted(self, name: str, now: float) -> bool:
+    def _has_lasted(self, name: str, grace: float, now: float) -> bool:
         """Whether a unit's trouble has outlasted the grace. If not, ask for a reading at which it may have."""
         if name in self._restarts and self._restarts[name].is_loop:
             return True
         if name not in self._failed_since and self._restarts[name].crashes < LOOP_RESTARTS:
             return False
-        left = GRACE - (now - self._failed_since.get(name, now))
+        left = grace - (now - self._failed_since.get(name, now))
         if left > 0:
             self._recheck_within(min(left, RECHECK))
         return left <= 0
@@ -182,6 +190,20 @@ class UnitHistory:
 def failing_units(units: Units) -> set[str]:
     """Return the units that have failed, or wait for their restart after a crash."""
     return {*units.failed, *(unit.id for unit in units.loaded.values() if unit.crashed)}
+
+
+def _grace(name: str, units: Units) -> float:
+    unit = units.loaded.get(name)
+    return TIMER_GRACE if unit is not None and unit.has_timer else GRACE
+
+
+def _is_running_job(name: str, units: Units) -> bool:
+    """Whether a timer's job is in a run that may still fail. After `TIMER_GRACE`, it counts as a working daemon."""
+    unit = units.loaded.get(name)
+    if unit is None or not unit.has_timer or unit.sub != "running":
+        return False
+    age = units.age_of(unit)
+    return age is not None and age < TIMER_GRACE
 
 
 def _is_undecided(name: str, units: Units) -> bool:
