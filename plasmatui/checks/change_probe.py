@@ -6,11 +6,14 @@ Its output only decides when the node is read again, and never what is wrong wit
 from __future__ import annotations
 
 import re
+import shlex
+import time
 from collections.abc import Collection, Iterable
 from typing import Final
 
 from plasmatui.checks import filesystems
-from plasmatui.remote.units import is_ignored
+from plasmatui.remote.unit_endings import STABLE
+from plasmatui.remote.units import Unit, is_ignored
 
 LIFETIME: Final = 900
 """Seconds after which the probe ends by itself, since sshd may take hours to notice a dead client. Each periodic
@@ -19,21 +22,45 @@ reading starts a new one before then."""
 MAX_SECTION: Final = 1 << 20
 """Bytes of one section."""
 
+MAX_RESTARTING: Final = 1024
+"""Units whose restarts are remembered."""
+
+PROBE_ARGV: Final = ("sh", "-s", "plasmatui-probe")
+"""The script comes on standard input. As an argument, its words and mount points would match anybody's `pgrep -f`."""
+
+_NO_ANSWER: Final = "no-answer"
+
+# - The shell reads the whole function before it runs any of it, so `cat` cannot swallow the rest.
 # - Each section is printed before the next is read, so a statfs that hangs does not hide a suspended pool.
 # - `zpool status` can hang, and can wake disks (OpenZFS issue 18247). The kstat takes no lock (pull request 7563).
+# - An XFS that has shut down keeps its mount line and answers statfs, but fails a stat of its root.
 # - `stat -f` touches only the given paths. `df` may also look at other mounts, such as a hung NFS server's.
 # - The pause reads the input, so the loop ends as soon as its channel is closed. 124 is the status of a timeout.
-_SCRIPT: Final = (
-    "interval=$1 rounds=$2 skip=$3 kernel=- units=- space=-; shift 3; export LC_ALL=C; exec 2>/dev/null; "
-    r"""show() { [ "$2" = "$now" ] || printf '%s\n%s\0' "$now" "$1"; }; """
-    'while [ "$rounds" -gt 0 ]; do '
-    'now=$(grep -avEH "$skip" /proc/self/mountinfo /proc/mdstat /proc/spl/kstat/zfs/*/state '
-    '/sys/fs/ext4/*/last_error_time); show kernel "$kernel"; kernel=$now; '
-    "if now=$(systemctl list-units --state=failed,activating --plain --no-legend --full --no-pager); then "
-    'show units "$units"; units=$now; fi; '
-    """now=$(stat -f -c '%b %a %c %d %n' -- "$@"); show space "$space"; space=$now; """
-    'timeout "$interval" cat; [ $? = 124 ] || exit 0; rounds=$((rounds - 1)); done'
-)
+_FUNCTIONS: Final = rf"""
+show() {{ [ "$2" = "$now" ] || printf '%s\n%s\0' "$now" "$1"; }}
+probe() {{
+    interval=$1 rounds=$2 skip=$3 kernel=- units=- space=-
+    shift 3
+    export LC_ALL=C
+    exec 2>/dev/null
+    cd /
+    while [ "$rounds" -gt 0 ]; do
+        now=$(grep -avEH "$skip" /proc/self/mountinfo /proc/mdstat /proc/spl/kstat/zfs/*/state \
+            /sys/fs/ext4/*/last_error_time)
+        show kernel "$kernel"; kernel=$now
+        now=$(systemctl list-units --state=failed,activating --plain --no-legend --full --no-pager) || now={_NO_ANSWER}
+        show units "$units"; units=$now
+        now=$(
+            for path; do [ -d "$path" ] || printf '{_NO_ANSWER} %s\n' "$path"; done
+            exec stat -f -c '%b %a %c %d %n' -- "$@"
+        )
+        show space "$space"; space=$now
+        timeout "$interval" cat
+        [ $? = 124 ] || return 0
+        rounds=$((rounds - 1))
+    done
+}}
+"""
 
 _SKIPPED: Final = (
     "^([^ ]+ ){4}/(dev|proc|sys|run|snap)/| - (overlay|nsfs) |/kubelet/(pods|plugins)/|finish=|bitmap:|^0$"
@@ -45,50 +72,84 @@ _OF_DISKS: Final = re.compile(r"/proc/mdstat:(?:md|.*\[[U_]+\])|/proc/spl/|/sys/
 _SPACE: Final = re.compile(r"^(\d{1,20}) (-?\d{1,20}) (\d{1,20}) (\d{1,20}) (/.*)$", re.MULTILINE)
 
 
-def probe_argv(interval: float, paths: Iterable[str]) -> tuple[str, ...]:
-    """`paths`: the mount points whose free space is read."""
-    return ("sh", "-c", _SCRIPT, "plasmatui-probe", f"{interval:g}", str(int(LIFETIME / interval)), _SKIPPED, *paths)
+def probe_script(interval: float, paths: Iterable[str]) -> bytes:
+    """Return the input of `PROBE_ARGV`. `paths`: the mount points whose free space is read."""
+    call = shlex.join(("probe", f"{interval:g}", str(int(LIFETIME / interval)), _SKIPPED, *paths))
+    return f"{_FUNCTIONS}{call}; exit\n".encode()
+
+
+class _Restarts:
+    """Notices when a unit begins to restart. Only a reading can tell a crash from the end of a runner's job, so further
+    restarts are no change until the unit has run for `STABLE` seconds."""
+
+    def __init__(self) -> None:
+        self._waiting: set[str] = set()
+        self._in_first_wait: set[str] = set()
+        self._last_seen: dict[str, float] = {}  # monotonic seconds
+
+    def update(self, waiting: set[str]) -> bool:
+        """Take the units that wait for their restart. Return whether a first wait has begun or ended."""
+        now = time.monotonic()
+        self._last_seen |= dict.fromkeys(self._waiting, now)  # the probe is silent while nothing changes
+        recent = [(name, at) for name, at in self._last_seen.items() if now - at < STABLE]
+        self._last_seen = dict(recent[:MAX_RESTARTING])
+        before = self._in_first_wait
+        self._in_first_wait = {name for name in waiting if name in before or name not in self._last_seen}
+        self._waiting = waiting
+        return self._in_first_wait != before
 
 
 class Snapshot:
     """What the probes of one node have printed last, without the details that no finding depends on."""
 
     def __init__(self) -> None:
-        self._units: set[str] | None = None
-        self._storage: dict[str, frozenset[object]] = {}
+        self._failed: set[str] | None = None
+        self._restarts = _Restarts()
+        self._values: dict[str, object] = {}
 
     def update(self, section: bytes, ignored_units: Collection[str]) -> set[str]:
-        """Take a section, whose last line is its name. Return what has changed: units, "mounts", "disks", "space"."""
+        """Take a section, whose last line is its name. Return what has changed: the names of failed or recovered units,
+        "restarts", "systemctl", "mounts", "disks", "space" or "access"."""
         text, _, name = section.decode(errors="replace").rpartition("\n")
         lines = text.split("\n")
+        if name == "units" and text == _NO_ANSWER:
+            return self._update_values(systemctl=False)
         if name == "units":
-            return self._update_units(lines, ignored_units)
+            return self._update_values(systemctl=True) | self._update_units(lines, ignored_units)
         if name == "space":
-            return self._update_storage(space=_full_file_systems(text))
+            unreadable = frozenset(line for line in lines if line.startswith(_NO_ANSWER))
+            return self._update_values(space=_full_file_systems(text), access=unreadable)
         if name == "kernel":
             table = "\n".join(line.removeprefix(_MOUNT_PREFIX) for line in lines)
             disks = frozenset(filter(_OF_DISKS.match, lines))
-            return self._update_storage(mounts=filesystems.parse_mounts(table).permanent, disks=disks)
+            return self._update_values(mounts=filesystems.parse_mounts(table).permanent, disks=disks)
         return set()
 
-    def _update_storage(self, **values: frozenset[object]) -> set[str]:
-        changed = {subject for subject, value in values.items() if self._storage.get(subject, value) != value}
-        self._storage.update(values)
+    def _update_values(self, **values: object) -> set[str]:
+        changed = {subject for subject, value in values.items() if self._values.get(subject, value) != value}
+        self._values.update(values)
         return changed
 
     def _update_units(self, lines: Iterable[str], ignored: Collection[str]) -> set[str]:
         """A failed unit that is started again has only recovered once it is no longer activating."""
-        before = self._units
-        self._units = set()
+        before = self._failed
+        self._failed = set()
+        waiting = set()
         for fields in map(str.split, lines):
-            if len(fields) < 3 or is_ignored(fields[0], ignored):
+            if len(fields) < 4 or is_ignored(fields[0], ignored):
                 continue
-            name, _, state = fields[:3]
-            if state == "failed" or name in (before or ()):
-                self._units.add(name)
+            name, _, active, sub = fields[:4]
+            if active == "failed" or name in (before or ()):
+                self._failed.add(name)
+            if Unit(active, sub).waits_to_restart:
+                waiting.add(name)
+        have_restarts_changed = self._restarts.update(waiting)
         if before is None:
             return set()
-        return before ^ self._units
+        changed = before ^ self._failed
+        if have_restarts_changed:
+            changed.add("restarts")  # one subject, so that many runners together cannot use up the node's readings
+        return changed
 
 
 def _full_file_systems(output: str) -> frozenset[str]:

@@ -211,8 +211,9 @@ class Host:
         self._refuse_sudo(argv, sudo, status, kept.err)
         return Completed(status, kept.out, kept.err, kept.left_out)
 
-    async def run_in_background(self, argv: Sequence[str], output: Output) -> None:
-        """Run a program that only reads, without sudo and without a time limit. It must end when its input does.
+    async def run_in_background(self, argv: Sequence[str], output: Output, first_input: bytes = b"") -> None:
+        """Run a program that only reads, without sudo and without a time limit. Its input stays open after
+        `first_input`, and it must end when that input does.
 
         It neither opens a connection nor keeps one open, and is ended if another program needs its session. Neither
         the audit nor the trace records it. If it cannot be started, this returns at once.
@@ -221,7 +222,8 @@ class Host:
             CommandError: it was cut off.
         """
         if self._link is not None and self.connected:
-            await self._link.run_in_background(for_login_shell(argv), Running(str(self._target), output))
+            command = for_login_shell(("exec", *argv))  # otherwise dash stays behind, and keeps the home directory busy
+            await self._link.run_in_background(command, Running(str(self._target), output), first_input)
 
     async def put(self, data: bytes | Path, path: str, *, mode: int, limit: float, sudo: bool | None = None) -> None:
         """Write a file on the host atomically. Nobody else can read it before its mode is set.

@@ -56,12 +56,13 @@ class Link:
             self._users -= 1
             self._close_if_idle()
 
-    async def run_in_background(self, command: str, running: Running) -> None:
+    async def run_in_background(self, command: str, running: Running, first_input: bytes) -> None:
         """See `Host.run_in_background`."""
         self._background.add(running)
         try:
             with contextlib.suppress(asyncssh.Error, OSError):
-                await self.connection.create_session(lambda: running, command, encoding=None)
+                channel, _ = await self.connection.create_session(lambda: running, command, encoding=None)
+                channel.write(first_input)
                 await running.ended()
         finally:
             self._background.discard(running)

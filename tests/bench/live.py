@@ -11,7 +11,7 @@ import shutil
 import sys
 from unittest import mock
 
-from plasmatui.checks.change_probe import probe_argv
+from plasmatui.checks.change_probe import PROBE_ARGV, probe_script
 from plasmatui.engine.health.probes import INTERVAL, SMALL_SITE, Probes
 from plasmatui.engine.health.rounds import TICK
 from plasmatui.engine.health.systems import Systems
@@ -79,8 +79,8 @@ async def real_node(report: Report) -> None:
 
 def _cpu_of_probe(node: Node) -> float:
     """Percent of a core, with what systemd and D-Bus spend on the answers."""
-    probe = shlex.join(probe_argv(INTERVAL, ["/", "/boot"]))
-    script = f"TIMEFORMAT='%U %S'; time (sleep {SECONDS} | setpriv --reuid 65534 {probe} >/dev/null)"
+    feed = f"printf %s {shlex.quote(probe_script(INTERVAL, ['/', '/boot']).decode())}; sleep {SECONDS}"
+    script = f"TIMEFORMAT='%U %S'; time ( ({feed}) | setpriv --reuid 65534 {shlex.join(PROBE_ARGV)} >/dev/null)"
     before = float(node.ssh(_SERVICES))
     own = sum(map(float, node.ssh(f"bash -c {shlex.quote(script)} 2>&1").split()))
     return (own + float(node.ssh(_SERVICES)) - before) / SECONDS * 100
@@ -110,11 +110,11 @@ async def engine(report: Report) -> None:
             await asyncio.gather(*(host.wait_up(120) for host in hosts))
             idle = await _own_share(probes, hosts)
             busy = "; ".join(f"sleep {INTERVAL:g}; printf '1000 {500 + n} 0 0 /\\nspace\\0'" for n in range(SECONDS))
-            with mock.patch("plasmatui.engine.health.probes.probe_argv", return_value=("sh", "-c", busy)):
+            with mock.patch("plasmatui.engine.health.probes.PROBE_ARGV", ("sh", "-c", busy)):
                 for host in hosts:
                     probes.start(host, ())
                 probing = await _own_share(probes, hosts)
-            assert all(node.snapshot._storage for node in probes._nodes.values()), "no section has arrived"
+            assert all(node.snapshot._values for node in probes._nodes.values()), "no section has arrived"
             report.add(Figure("probe: engine's CPU", probing, "%", idle, "connections alone", goal=3))
             probes.close()
             await systems.close()

@@ -1,13 +1,15 @@
 """Which output of the change probe leads to a reading."""
 
 import asyncio
+import contextlib
 import os
 import subprocess
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.checks.change_probe import Snapshot, probe_argv
+from plasmatui.checks.change_probe import _SKIPPED, PROBE_ARGV, Snapshot, probe_script
 from plasmatui.engine.health.probes import Probes
 
 ROOT = "21 1 8:2 / / rw - ext4 /dev/sda2 rw"
@@ -22,6 +24,10 @@ def mounts(*lines):
 
 def unit(name, state):
     return f"{name} loaded {state} {state} A unit\nunits"
+
+
+def restarting(name):
+    return f"{name} loaded activating auto-restart A unit\nunits"
 
 
 @pytest.mark.parametrize(
@@ -44,6 +50,13 @@ def unit(name, state):
         (unit("a.service", "failed"), "\nunits", {"a.service"}),
         ("\nunits", unit("ignored.service", "failed"), set()),
         ("\nunits", unit("session-4.scope", "failed"), set()),
+        ("\nunits", restarting("a.service"), {"restarts"}),
+        ("\nunits", restarting("ignored.service"), set()),
+        (restarting("a.service"), "\nunits", {"restarts"}),
+        (restarting("a.service"), unit("a.service", "failed"), {"a.service", "restarts"}),
+        (unit("a.service", "failed"), "no-answer\nunits", {"systemctl"}),
+        ("no-answer\nunits", "\nunits", {"systemctl"}),
+        ("1000 500 0 0 /a\nspace", "no-answer /a\n1000 500 0 0 /a\nspace", {"access"}),
     ],
 )
 def test_only_changes_that_may_decide_a_finding_count(before, after, changed):
@@ -60,15 +73,14 @@ def test_real_grep_keeps_disks_and_arrays_and_drops_the_noise():
         "      [>....]  recovery =  1.0% (1/9) finish=9.0min speed=9K/sec",
         "0",
     ]
-    pattern = probe_argv(5, ())[-1]
-    output = subprocess.check_output(["grep", "-avE", pattern], input="\n".join(kept + noise), text=True)
+    output = subprocess.check_output(["grep", "-avE", _SKIPPED], input="\n".join(kept + noise), text=True)
     assert output.splitlines() == kept
 
 
 class Node:
     node = "n1"
 
-    async def run_in_background(self, argv, output):
+    async def run_in_background(self, argv, output, first_input):
         self.print = lambda section: output(f"{section}\0".encode(), False)
         await asyncio.Event().wait()
 
@@ -91,22 +103,64 @@ async def test_hour_of_flapping_causes_few_readings(name, most_readings):
     probes.close()
 
 
-@pytest.mark.parametrize("shell", ["sh", "bash"])
-def test_real_script_prints_only_changes_and_ends_with_its_input(tmp_path, shell):
-    """The stand-in for systemctl has an error in the second round, and shows a recovery in the fourth."""
-    systemctl = tmp_path / "systemctl"
-    systemctl.write_text(
-        '#!/bin/sh\nprintf x >>"$0.n"\ncase $(cat "$0.n") in x|xxx) echo a.service loaded failed;; xx) exit 1;; esac\n'
-    )
-    systemctl.chmod(0o755)
-    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
-    argv = (shell, *probe_argv(0.01, ["/missing", "/proc"])[1:])
-    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment) as probe:
+@pytest.mark.simulated_time
+@pytest.mark.parametrize(("name", "most_readings"), [("runner.service", 2), ("runner{}.service", 30)])
+async def test_runners_cause_few_readings_and_hide_no_fault(name, most_readings):
+    probes = Probes(lambda: SimpleNamespace(nodes=["n1"], policy=SimpleNamespace(ignore_units=())))
+    probes.start(node := Node(), ())
+    readings = 0
+    for number in range(450):
+        await asyncio.sleep(8)
+        node.print(restarting(name.format(number)) if number % 2 else "\nunits")
+        readings += probes.take_change("n1")
+    assert 1 <= readings <= most_readings
+    node.print(unit("db.service", "failed"))
+    assert probes.take_change("n1")
+    probes.close()
+
+
+@pytest.mark.simulated_time
+@pytest.mark.parametrize(("waits", "runs", "changed"), [(5, 590, set()), (900, 5, set()), (5, 600, {"restarts"})])
+async def test_restart_counts_again_after_a_run_of_ten_minutes(waits, runs, changed):
+    snapshot = Snapshot()
+    snapshot.update(restarting("a.service").encode(), ())
+    await asyncio.sleep(waits)
+    snapshot.update(b"\nunits", ())
+    await asyncio.sleep(runs + 0.1)
+    assert snapshot.update(restarting("a.service").encode(), ()) == changed
+
+
+@contextlib.contextmanager
+def real_probe(directory, shell, paths, *, until):
+    """Yield the running script and its sections, once it has printed `until`. It must then end with its input."""
+    environment = {"PATH": f"{directory}:{os.environ['PATH']}"}
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen((shell, *PROBE_ARGV[1:]), env=environment, cwd=directory, **pipes) as probe:
+        probe.stdin.write(probe_script(0.01, paths))
+        probe.stdin.flush()
         output = b""
-        while b"\0\nunits\0" not in output:
+        while until not in output:
             output += probe.stdout.read1()
             assert probe.poll() is None
+        yield probe, [each for each in output.split(b"\0")[:-1] if not each.endswith(b"kernel")]
         probe.communicate()
-    assert (tmp_path / "systemctl.n").read_text().startswith("xxxx")
-    sections = [each for each in output.split(b"\0")[:-1] if not each.endswith(b"kernel")]
-    assert sections == [b"a.service loaded failed\nunits", b"0 0 0 0 /proc\nspace", b"\nunits"]
+    assert probe.returncode == 0
+
+
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+def test_real_script_prints_only_changes_and_ends_with_its_input(tmp_path, shell):
+    """The stand-in for systemctl has an error in the third round, and shows a recovery in the fourth."""
+    systemctl = tmp_path / "systemctl"
+    systemctl.write_text(
+        '#!/bin/sh\nprintf x >>"$0.n"\ncase $(cat "$0.n") in x|xx) echo a.service loaded failed;; xxx) exit 1;; esac\n'
+    )
+    systemctl.chmod(0o755)
+    with real_probe(tmp_path, shell, ["/it's $(gone) \\n", "/proc"], until=b"\0\nunits\0") as (_, sections):
+        space = b"no-answer /it's $(gone) \\n\n0 0 0 0 /proc\nspace"
+        assert sections == [b"a.service loaded failed\nunits", space, b"no-answer\nunits", b"\nunits"]
+
+
+def test_real_script_holds_no_directory_and_shows_no_path_to_pgrep(tmp_path):
+    with real_probe(tmp_path, "sh", [str(tmp_path)], until=b"space\0") as (probe, _):
+        assert Path(f"/proc/{probe.pid}/cwd").readlink() == Path("/")
+        assert Path(f"/proc/{probe.pid}/cmdline").read_bytes() == b"sh\0-s\0plasmatui-probe\0"

@@ -90,7 +90,7 @@ class Machine:
             return Completed(0) if argv[-1] in self.serial_ports else Completed(1, b"", b"stty: Input/output error\n")
         return Completed(0, self._output(tuple(argv)).encode())
 
-    async def run_in_background(self, argv, output):
+    async def run_in_background(self, argv, output, first_input):
         """The change probe cannot run here, so these machines show what the periodic reading does alone."""
 
     def _output(self, argv):

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.checks.change_probe import MAX_SECTION, Snapshot, probe_argv
+from plasmatui.checks.change_probe import MAX_SECTION, PROBE_ARGV, Snapshot, probe_script
 from plasmatui.engine.health.check_guard import optional_reading
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
@@ -68,7 +68,7 @@ class Probes:
         self._nodes: dict[str, _Node] = {}
 
     def start(self, host: Host, paths: tuple[str, ...]) -> None:
-        """Start a probe on the open connection. `paths`: see `probe_argv`."""
+        """Start a probe on the open connection. `paths`: see `probe_script`."""
         self.stop(host.node)
         node = self._nodes.setdefault(host.node, _Node())
         node.task = asyncio.create_task(self._run(host, node, paths), name=f"change probe of {host.node}")
@@ -108,13 +108,13 @@ class Probes:
 
     async def _run(self, host: Host, node: _Node, paths: tuple[str, ...]) -> None:
         is_small = len(self._inventory().nodes) <= SMALL_SITE
-        argv = probe_argv(INTERVAL if is_small else LARGE_INTERVAL, paths)
+        script = probe_script(INTERVAL if is_small else LARGE_INTERVAL, paths)
         with optional_reading(f"the change probe of {host.node}"):
-            await self._follow(host, node, argv)
+            await self._follow(host, node, script)
             await asyncio.sleep(RETRY)
-            await self._follow(host, node, argv)
+            await self._follow(host, node, script)
 
-    async def _follow(self, host: Host, node: _Node, argv: tuple[str, ...]) -> None:
+    async def _follow(self, host: Host, node: _Node, script: bytes) -> None:
         unfinished = b""
 
         def on_output(data: bytes, is_error: bool) -> None:
@@ -128,7 +128,7 @@ class Probes:
                 self._take_section(node, section)
 
         with contextlib.suppress(CommandError):  # the periodic reading remains
-            await host.run_in_background(argv, on_output)
+            await host.run_in_background(PROBE_ARGV, on_output, script)
 
     def _take_section(self, node: _Node, section: bytes) -> None:
         for subject in node.snapshot.update(section, self._inventory().policy.ignore_units):

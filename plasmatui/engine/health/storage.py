@@ -92,8 +92,8 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
     damaged = filesystems.parse_ext4_errors(output_of(ext4))
     of_file_systems, disks = filesystems.judge_file_systems(mounts, spaces, damaged, given.ignored)
     # Polling would keep an automount from expiring, and leave a process behind on a file system that hangs.
-    answering = (mount for mount in mounts.watched if mount.name not in of_file_systems.unknown)
-    probe_paths = tuple(mount.path for mount in answering if mount in mounts.permanent)
+    answering = (pool for pool, done in zip(mounts.by_pool().values(), spaces, strict=True) if done is not None)
+    probe_paths = tuple(mount.path for pool in answering for mount in pool if mount in mounts.permanent)
     readings = [_md(md, names), _zfs(zfs, names, is_mounted=any(each.kind == "zfs" for each in mounts.watched))]
     old_errors = known.old_errors
     if mounts.of_system:

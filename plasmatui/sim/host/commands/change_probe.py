@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import re
+import shlex
 import time
 
 from plasmatui.sim.host.backup_unit import update_backup_unit
@@ -15,9 +16,16 @@ from plasmatui.sim.host.shell import Call
 from plasmatui.sim.host.units import UnitState
 
 NAME = "plasmatui-probe"
+_LAST_WORDS = b"; exit\n"
 
 
-async def run(call: Call, arguments: list[str]) -> int:
+async def run(call: Call) -> int:
+    script = b""
+    while not script.endswith(_LAST_WORDS):
+        if not (piece := await call.read()):
+            return 0
+        script += piece
+    arguments = shlex.split(script.removesuffix(_LAST_WORDS).decode().partition("\nprobe ")[2])
     interval, rounds, paths = float(arguments[0]), int(arguments[1]), arguments[3:]
     skipped = re.compile(arguments[2])
     printed: dict[str, list[str]] = {}
@@ -39,11 +47,12 @@ def _sections(host: Host, skipped: re.Pattern[str], paths: list[str]) -> dict[st
     update_backup_unit(host)
     files = {"/proc/self/mountinfo": mountinfo(host), "/proc/mdstat": mdstat(host) if host.disks else ""}
     units = (unit for unit in host.units.all() if unit.state in (UnitState.FAILED, UnitState.ACTIVATING))
+    listed = [f"{unit.name} loaded {unit.state} {unit.substate} {unit.description}" for unit in units]
     asked = (mount for mount in mounts(host) if mount.target in paths)
     return {
         "kernel": [
             f"{path}:{line}" for path, text in files.items() for line in text.splitlines() if not skipped.search(line)
         ],
-        "units": [f"{unit.name} loaded {unit.state} {unit.substate} {unit.description}" for unit in units],
+        "units": ["no-answer"] if host.systemd_restarts else listed,
         "space": [f"{mount.size} {mount.size - mount.used} 0 0 {mount.target}" for mount in asked],
     }

@@ -104,8 +104,6 @@ async def _shell(call: Call) -> int:
         shell.set_parameters(arguments[2] if len(arguments) > 2 else "sh", arguments[3:])
         if arguments[2:3] and arguments[2] in node_command.SCRIPTS:
             return node_command.SCRIPTS[arguments[2]](call, arguments[3:])
-        if arguments[2:3] == [change_probe.NAME]:
-            return await change_probe.run(call, arguments[3:])
         if _ENDS_BY_MARK in script:
             return await _end_marked(call, arguments[3:])
         if hardware.FROM_SYS in script:
@@ -116,6 +114,8 @@ async def _shell(call: Call) -> int:
             return await _fenced(call, int(arguments[3]), arguments[4:])
     elif arguments[:1] in ([erase.SCRIPT], ["clear"]):
         return await erase.run_script(call, call.arguments[1:])
+    elif arguments == [change_probe.NAME]:
+        return await change_probe.run(call)
     elif arguments[:1] == ["network-trial"]:
         return await network.run_trial(call, arguments[1:])
     elif arguments[1:] == ["supervise"]:
