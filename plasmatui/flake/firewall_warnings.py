@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
@@ -13,10 +14,13 @@ from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import Check, place_of
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.interfaces import IpAddress
-from plasmatui.inventory.inventory import Inventory, Service, SshEntry
+from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.openings import client_ports, is_store, peer_ports, service_address
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.sections.nodes import Places
+from plasmatui.remote.sshconfig import SshConfig
+from plasmatui.remote.target import Role, target_of
+from plasmatui.remote.target_settings import jump_of, settings_of
 
 
 def lockout_warnings(firewall: Firewall, sources: Mapping[str, IPv4Address], *, guessed: bool = False) -> list[str]:
@@ -109,14 +113,28 @@ def _addresses_of(inventory: Inventory, node: str) -> list[IpAddress]:
 
 
 def offline_lockout_warnings(firewall: Firewall, nodes: Collection[str]) -> list[str]:
-    """Same as `lockout_warnings`, from this host's routes alone. They do not show where a jump host connects from."""
-    inventory, recorded = firewall.inventory, firewall.hosts_to_record()
-    sources = {}
-    for node, source in firewall.routed_sources().items():
-        jump = inventory.ssh_entries.get(node, SshEntry()).jump or inventory.ssh.jump
-        if node in nodes and jump in ("", "none") and source not in recorded:
-            sources[node] = source
+    """Same as `lockout_warnings`, from this host's routes alone. They do not show where a jump host connects from.
+
+    It may run `ssh -G` and wait for it, so it cannot be called in an event loop.
+    """
+    recorded = firewall.hosts_to_record()
+    blocked = {
+        node: source
+        for node, source in firewall.routed_sources().items()
+        if node in nodes and source not in recorded and firewall.blocked(node, source)
+    }
+    if not blocked:
+        return []
+    behind_jump = asyncio.run(_behind_jump_hosts(firewall.inventory, blocked))
+    sources = {node: source for node, source in blocked.items() if node not in behind_jump}
     return lockout_warnings(firewall, sources, guessed=True)
+
+
+async def _behind_jump_hosts(inventory: Inventory, nodes: Collection[str]) -> set[str]:
+    config = SshConfig(inventory.ssh.config)
+    targets = [target_of(inventory, node, Role.SYSTEM) for node in nodes]
+    found = await asyncio.gather(*(settings_of(config, target) for target in targets))
+    return {target.node for target, (_, settings) in zip(targets, found, strict=True) if jump_of(target, settings)}
 
 
 def _report(inventory: Inventory, places: Places, problems: Problems) -> None:

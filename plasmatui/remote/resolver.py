@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import os
 import shlex
 from dataclasses import replace
@@ -11,6 +10,7 @@ from typing import Final
 from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.sshconfig import Settings, SshConfig, expand, expand_path, local_user
 from plasmatui.remote.target import Role, Target, host_target
+from plasmatui.remote.target_settings import jump_of, settings_of
 
 MAX_JUMPS: Final = 8
 
@@ -27,7 +27,7 @@ class Resolver:
         Raises:
             ConnectError: the jump hosts form a loop.
         """
-        name, settings = await self._settings(target)
+        name, settings = await settings_of(self.config, target)
         found = replace(
             target,
             name=name,
@@ -42,7 +42,7 @@ class Resolver:
         found = replace(found, settings=_expanded(found, own_way="jump" not in target.unset))
         if target.only_key:
             found = replace(found, key=target.only_key, settings=replace(found.settings, keys=(), agent="none"))
-        jump = found.settings.jump or target.jump
+        jump = jump_of(target, found.settings)
         if not jump:
             return found
         if jumps >= MAX_JUMPS:
@@ -52,22 +52,6 @@ class Resolver:
     async def is_named(self, target: Target) -> bool:
         """Whether the settings have a block for a host."""
         return await self.config.of(target.address) != await self.config.of_any_host()
-
-    async def _settings(self, target: Target) -> tuple[str, Settings]:
-        """Return the name whose settings apply, and these settings."""
-        user = "" if "user" in target.unset else target.user
-        port = None if "port" in target.unset else target.port
-        if not _is_ip(target.address) or target.role is Role.OTHER:
-            return target.address, await self.config.of(target.address, user, port)
-        # Another site may have a host of the same name, so the node's block counts only if it has the node's address.
-        named = await self.config.of(target.node, user, port)
-        if named.hostname == target.address:
-            return target.node, named
-        settings = await self.config.of(target.address, user, port)
-        # A revoked key is bad wherever it is met, so that setting counts even if the rest of its block does not.
-        revoked = tuple(dict.fromkeys((*named.rules.revoked, *settings.rules.revoked)))
-        settings = Settings() if settings.hostname else settings
-        return target.address, replace(settings, rules=replace(settings.rules, revoked=revoked))
 
     async def _user(self, target: Target, settings: Settings) -> str:
         if "user" not in target.unset:
@@ -108,11 +92,3 @@ def _expanded(target: Target, *, own_way: bool) -> Settings:
         jump="" if own_way else expand(settings.jump, tokens),
         command="" if own_way else expand(settings.command, quoted),
     )
-
-
-def _is_ip(address: str) -> bool:
-    try:
-        ipaddress.ip_address(address)
-    except ValueError:
-        return False
-    return True

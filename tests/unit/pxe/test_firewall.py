@@ -115,6 +115,26 @@ def test_route_of_this_host_says_nothing_behind_a_jump_host(site):
     assert site.warnings() == []
 
 
+@pytest.mark.needs("ssh")
+@pytest.mark.parametrize(
+    ("config", "more", "is_warned"),
+    [
+        ("Host 10.0.200.*\n ProxyJump gate", "", False),
+        ("Host n1\n HostName 10.0.200.11\n ProxyJump gate", "", False),
+        ("Host n1\n HostName 10.9.9.9\n ProxyJump gate", "", True),  # another site's n1
+        ("Host 10.9.*\n ProxyJump gate", "", True),
+        ("Host *\n ProxyJump none", "", True),
+        ("Host *\n ProxyJump gate", ", jump: none", True),
+        ("Host *\n ProxyCommand nc %h %p", "", True),  # services are not checked through it
+        ("Nonsense yes", "", True),
+    ],
+)
+def test_proxyjump_silences_the_warning_only_if_it_applies_to_the_node(site, tmp_path, config, more, is_warned):
+    (tmp_path / "ssh_config").write_text(f"{config}\n")
+    site.generate(OUTSIDE, f"{RACK}ssh: {{config: {tmp_path}/ssh_config{more}}}")
+    assert len(site.warnings()) == is_warned
+
+
 def test_rented_server_gets_no_rule_and_is_warned_until_it_has_the_nix_lines(site):
     site.generate(OUTSIDE, RENTED)
     assert "dport" not in (site.flake / "nodes/n1/configuration.nix").read_text()
