@@ -13,10 +13,13 @@ from typing import Final
 from plasmatui import units
 from plasmatui.model.command import Completed
 from plasmatui.model.health import DISK_FULL, FILE_SYSTEM_FAILED, DiskUsage
-from plasmatui.model.parts import Part, PartFault, PartKind, Reading
-from plasmatui.remote.apart import why_failed
+from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
+from plasmatui.remote.apart import output_of, why_failed
 from plasmatui.storage.mount_table import MOUNT, unescape
 from plasmatui.storage.mount_table import MOUNTS_ARGV as MOUNTS_ARGV
+from plasmatui.storage.space import FULL_DISK as FULL_DISK
+from plasmatui.storage.space import is_full as is_full
+from plasmatui.storage.zfs import PoolSpace, PoolSpaces
 from plasmatui.text import clean_line
 
 FILE_SYSTEMS: Final = "file systems"
@@ -24,13 +27,14 @@ EXT4_ARGV: Final = ("sh", "-c", "grep -sH . /sys/fs/ext4/*/last_error_time /proc
 """From Linux 6.12 to 6.14, nothing in the mount's options shows that an error has made ext4 read-only (commits
 d3476f3dad4a and 6b76715d5e41). So the time of its last error is read, too."""
 
-FULL_DISK: Final = 0.02
-"""Free share of bytes or inodes below which a file system counts as full."""
-
 MAX_FILE_SYSTEMS: Final = 256
 """So many are asked for their free space. All questions of a reading must fit into one argument of 128 KiB."""
 
 _SYSTEM_PATHS: Final = ("/", "/nix/store", "/var/lib")
+_MD_MAJOR: Final = "9"
+"""The mount table may name an array by a link, such as /dev/md/root."""
+
+_BOOT_PATHS: Final = ("/", "/nix/store", "/boot")
 _IMAGES: Final = frozenset(("squashfs", "erofs", "iso9660", "udf", "cramfs"))
 _OF_OTHERS: Final = re.compile(
     r"/(?:dev|proc|sys|run|snap)/|.*/\.(?:zfs|snapshots)/|.*/kubelet/(?:pods|plugins)/"
@@ -64,17 +68,32 @@ class Mount:
         """File systems of one pool hang together."""
         return self.source.partition("/")[0] if self.kind == "zfs" else self.device
 
+    @property
+    def origin(self) -> str:
+        """Its ZFS pool, or the name of its device, such as `md127`."""
+        if self.kind == "zfs":
+            return self.pool
+        major, _, minor = self.device.partition(":")
+        return f"md{minor}" if major == _MD_MAJOR else self.source.removeprefix("/dev/")
+
 
 @dataclass(frozen=True)
 class Mounts:
     """One mount of each file system that is watched. `of_system`: the devices of /, /nix/store and /var/lib.
     `skipped`: the number of those beyond `MAX_FILE_SYSTEMS`.
-    `permanent`: all mounts of the node's own file systems, also read-only ones, except for automounts."""
+    `permanent`: all mounts of the node's own file systems, also read-only ones, except for automounts.
+    `booted_from`: the ZFS pools and devices of /, /nix/store and /boot. `other_sources`: those of all other mounts."""
 
     watched: tuple[Mount, ...]
     of_system: frozenset[str]
     skipped: int = 0
     permanent: frozenset[Mount] = frozenset()
+    booted_from: frozenset[str] = frozenset()
+    other_sources: frozenset[str] = frozenset()
+
+    @property
+    def zfs_pools(self) -> frozenset[str]:
+        return frozenset(mount.pool for mount in (*self.watched, *self.permanent) if mount.kind == "zfs")
 
     def by_pool(self) -> dict[str, list[Mount]]:
         pools: dict[str, list[Mount]] = {}
@@ -93,7 +112,9 @@ def parse_mounts(output: str) -> Mounts:
             automounts.add(f"{path}/")
         if "\ufffd" not in path:  # a name that is no UTF-8 cannot be given to df
             visible[path] = Mount(device, root, path, own.startswith("rw"), kind, source, frozenset(options.split(",")))
-    of_system = frozenset(_holders(visible.values()))
+    of_system = frozenset(mount.device for mount in _holders(visible.values(), _SYSTEM_PATHS))
+    booted_from = frozenset(mount.origin for mount in _holders(visible.values(), _BOOT_PATHS))
+    other_sources = frozenset(mount.origin for mount in visible.values()) - booted_from
     by_device: dict[str, list[Mount]] = {}
     for mount in sorted(visible.values(), key=lambda each: (each.path != "/", each.root != "/", len(each.path))):
         if (mount.device in of_system or _is_local(mount)) and not _OF_OTHERS.match(mount.path):
@@ -107,15 +128,16 @@ def parse_mounts(output: str) -> Mounts:
     on_demand = tuple(automounts)
     own_mounts = (mount for mounts in by_device.values() for mount in mounts)
     permanent = frozenset(mount for mount in own_mounts if not f"{mount.path}/".startswith(on_demand))
-    return Mounts(tuple(watched[:MAX_FILE_SYSTEMS]), of_system, max(0, len(watched) - MAX_FILE_SYSTEMS), permanent)
+    skipped = max(0, len(watched) - MAX_FILE_SYSTEMS)
+    return Mounts(tuple(watched[:MAX_FILE_SYSTEMS]), of_system, skipped, permanent, booted_from, other_sources)
 
 
-def _holders(mounts: Iterable[Mount]) -> Iterator[str]:
+def _holders(mounts: Iterable[Mount], paths: Iterable[str]) -> Iterator[Mount]:
     deepest_first = sorted(mounts, key=lambda mount: -len(mount.path))
-    for path in _SYSTEM_PATHS:
+    for path in paths:
         for mount in deepest_first:
             if f"{path}/".startswith(f"{mount.path.rstrip('/')}/"):
-                yield mount.device
+                yield mount
                 break
 
 
@@ -155,41 +177,53 @@ def space_argv(mounts: Iterable[Mount]) -> tuple[str, ...]:
 
 
 def judge_file_systems(
-    mounts: Mounts, spaces: Sequence[Completed | None], damaged: set[str], ignored: Collection[str] = ()
+    mounts: Mounts,
+    spaces: Sequence[Completed | None],
+    damaged: set[str],
+    pools: PoolSpaces,
+    ignored: Collection[str] = (),
+    full_before: Collection[str] = (),
 ) -> tuple[Reading, tuple[DiskUsage, ...]]:
     """Return the faults, and the usage of the system's own file systems.
 
     Args:
         spaces: the result of `space_argv` for each pool of `mounts`. damaged: see `parse_ext4_errors`.
-        ignored: the node's `ignore_sensors`.
+        ignored: the node's `ignore_sensors`. full_before: the mount points that were full at the last reading.
     """
+    by_pool = mounts.by_pool()
+    full_pools = {name: space for name, space in pools.writable.items() if is_full(space.free, space.size)}
     faults = [fault for mount in mounts.watched for fault in _damage(mount, damaged)]
+    faults += (_full_pool(name, space, by_pool.get(name, ()), ignored) for name, space in full_pools.items())
     usages = []
-    well: set[str] = set()
-    unknown: set[str] = set()
-    problems = []
-    for pool, done in zip(mounts.by_pool().values(), spaces, strict=True):
-        rows = _SPACE.findall(done.out.decode(errors="replace")) if done is not None else []
-        if len(rows) == len(pool):
-            spaces_of_pool = [_Space.of(mount, row) for mount, row in zip(pool, rows, strict=True)]
-            faults += _shortages(spaces_of_pool, ignored)
-            well.update(each.usage.mount for each in spaces_of_pool if not each.shortages())
-            for mount, space in zip(pool, spaces_of_pool, strict=True):
-                if mount.device in mounts.of_system and space.usage.size:
-                    usages.append(space.usage)
+    well = set(pools.writable)
+    unknown = set(pools.unknown)
+    problems = [pools.problem] if pools.problem else []
+    for (name, pool), done in zip(by_pool.items(), spaces, strict=True):
+        rows = _SPACE.findall(output_of(done))
+        if len(rows) != len(pool):
+            unknown.update(mount.name for mount in pool)
+            if name in pools.unknown:  # it is suspended, or its problem is already listed
+                continue
+            if done is not None and b"Input/output error" in done.err:  # so answers an XFS that has shut down
+                faults.append(_fault(FILE_SYSTEM_FAILED, pool[0].name, 3, f"{pool[0].name} answers with I/O errors"))
+            else:
+                problems.append(f"{pool[0].name}: {why_failed('df', done)}")
             continue
-        unknown.update(mount.name for mount in pool)
-        if done is not None and b"Input/output error" in done.err:  # so answers an XFS that has shut down
-            faults.append(_fault(FILE_SYSTEM_FAILED, pool[0].name, 3, f"{pool[0].name} answers with I/O errors"))
-        else:
-            problems.append(f"{pool[0].name}: {why_failed('df', done)}")
+        for mount, row in zip(pool, rows, strict=True):
+            space = _Space.of(mount, row)
+            if mount.device in mounts.of_system and space.usage.size:
+                usages.append(_tighter(space.usage, pools.writable.get(name)))
+            shortages = space.shortages()
+            # A dataset's quota can be told from its pool's shortage only while the pool has room.
+            if shortages and name not in full_pools and name not in pools.unknown:
+                faults.append(_fault(DISK_FULL, mount.name, space.level, "; ".join(shortages)))
+            elif shortages and mount.name in full_before:
+                unknown.add(mount.name)
+            else:
+                well.add(mount.name)
     well -= {fault.part.name for fault in faults}
     reading = Reading(FILE_SYSTEMS, tuple(faults), frozenset(well), frozenset(unknown), problem="; ".join(problems))
     return reading, tuple(usages)
-
-
-def is_full(free: int, total: int) -> bool:
-    return free < FULL_DISK * total
 
 
 def _count(text: str) -> int:
@@ -215,9 +249,8 @@ def free_words(usage: DiskUsage) -> str:
 
 @dataclass(frozen=True)
 class _Space:
-    """A row of `df`. `pool`: see `Mount`."""
+    """A row of `df`."""
 
-    pool: str
     usage: DiskUsage
     inodes: int
     free_inodes: int
@@ -225,7 +258,10 @@ class _Space:
     @classmethod
     def of(cls, mount: Mount, row: Sequence[str]) -> _Space:
         size, free, inodes, free_inodes = row
-        return cls(mount.pool, DiskUsage(mount.name, int(size), max(0, int(free))), _count(inodes), _count(free_inodes))
+        usage = DiskUsage(mount.name, int(size), max(0, int(free)))
+        if mount.kind == "zfs":  # it only computes its inodes from its free bytes
+            return cls(usage, 0, 0)
+        return cls(usage, _count(inodes), _count(free_inodes))
 
     def shortages(self) -> list[str]:
         lines = []
@@ -241,17 +277,18 @@ class _Space:
         return 2 if is_exhausted else 1
 
 
-def _shortages(pool: Sequence[_Space], ignored: Collection[str]) -> Iterator[PartFault]:
-    """The datasets of a ZFS pool share its free space, so they are full together. That is one fault, under the name of
-    the first. A dataset with much less room has reached a quota of its own."""
-    first = pool[0]
-    full = [each for each in pool if each.shortages()]
-    sharing = [each for each in full if each.usage.free >= first.usage.free // 2 and each.usage.mount not in ignored]
-    if len(pool) == 1 or first.usage.mount in ignored:
-        sharing = []
-    if sharing:
-        text = f"the pool {clean_line(first.pool, 80)} is full: {'; '.join(sharing[0].shortages())}"
-        yield _fault(DISK_FULL, first.usage.mount, max(each.level for each in sharing), text)
-    for each in full:
-        if each not in sharing:
-            yield _fault(DISK_FULL, each.usage.mount, each.level, "; ".join(each.shortages()))
+def _full_pool(name: str, space: PoolSpace, mounts: Sequence[Mount], ignored: Collection[str]) -> PartFault:
+    """A pool whose mount points are all silenced is meant to be full, so its fault takes the name of the first."""
+    is_silenced = bool(mounts) and all(mount.name in ignored for mount in mounts)
+    status = ArrayStatus(name, ArrayState.FULL, ArrayRole.ZFS_POOL)
+    level = 2 if space.free == 0 else 1
+    part = Part(mounts[0].name if is_silenced else name, PartKind.FILE_SYSTEM, level, array=status)
+    text = f"the pool {name} is full: {units.size(space.free)} of {units.size(space.size)} free"
+    return PartFault(DISK_FULL, part, text)
+
+
+def _tighter(usage: DiskUsage, pool: PoolSpace | None) -> DiskUsage:
+    """Return the usage of a dataset's pool, unless a quota leaves the dataset a smaller share."""
+    if pool is None or not pool.size or usage.free / usage.size < pool.free / pool.size:
+        return usage
+    return DiskUsage(usage.mount, pool.size, pool.free)

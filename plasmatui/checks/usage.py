@@ -13,6 +13,7 @@ from plasmatui.checks.found import OK, UNKNOWN, WARNING, Found, skipped, togethe
 from plasmatui.model.command import CommandError
 from plasmatui.model.health import DiskUsage, NodeUsage
 from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.storage import zfs
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -39,8 +40,10 @@ async def read_usage(host: Host) -> NodeUsage | None:
     usage, table = await ask_apart(host, (USAGE_ARGV, filesystems.MOUNTS_ARGV))
     mounts = filesystems.parse_mounts(output_of(table))
     questions = [filesystems.space_argv(pool) for pool in mounts.by_pool().values()]
-    spaces = await ask_apart(host, questions) if questions else []
-    _, disks = filesystems.judge_file_systems(mounts, spaces, set())
+    pools, pool_space, *spaces = await ask_apart(host, (zfs.POOLS_ARGV, zfs.SPACE_ARGV, *questions))
+    _, disks = filesystems.judge_file_systems(
+        mounts, spaces, set(), zfs.parse_spaces(pool_space, pools, mounts.zfs_pools)
+    )
     return parse_usage(output_of(usage), disks)
 
 

@@ -286,6 +286,8 @@ disks:
   replace-a-disk-that-still-works: SMART failure what to do, remove disk from array
   bring-back-a-missing-file-system: >-
     disk disappeared, not mounted, pool not imported, nofail, boot with missing disk, inactive array
+  repair-a-data-pool: zpool replace, scrub, checksum errors, RAID-Z, hot spare, pool I/O is currently suspended
+  repair-an-lvm-volume: thin pool full, out of metadata space, lvconvert
   replace-a-mirrors-disk: >-
     degraded RAID1, rebuild array, resilver, failed disk, hot swap disk, identify disk by serial number, larger disk,
     resync

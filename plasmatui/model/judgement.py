@@ -44,6 +44,11 @@ class Fault(msgspec.Struct, frozen=True):
         """Unix seconds of the last reading that showed it. None for a fault that is observed all the time."""
         return self.part.read if self.part is not None and self.part.read else None
 
+    @property
+    def array_evidence(self) -> tuple[str, ...]:
+        """The lines about its whole array or pool, which its other faults share."""
+        return self.part.array.evidence if self.part is not None and self.part.array is not None else ()
+
     def describe(self, now: float) -> str:
         """Return the evidence in one line. An old reading begins with its age, because it may no longer be true."""
         text = "; ".join(self.evidence) or self.finding.cause

@@ -39,6 +39,58 @@ class PartKind(StrEnum):
     SOURCE = "source"
 
 
+class ArrayState(StrEnum):
+    """What is wrong with an array or pool, the most urgent first."""
+
+    SUSPENDED = "suspended"
+    """ZFS blocks all access until its disks are back."""
+
+    STOPPED = "stopped"
+    DEGRADED = "degraded"
+    DATA_DAMAGED = "data-damaged"
+    FULL = "full"
+    DISK_ERRORS = "disk-errors"
+    """A disk had errors, and is still in use."""
+
+    SPARE_IN_USE = "spare-in-use"
+    AUXILIARY_LOST = "auxiliary-lost"
+    """A cache device or an unused spare is gone."""
+
+    REBUILDING = "rebuilding"
+
+    @property
+    def lacks_disk(self) -> bool:
+        """Whether the array works, with less redundancy than it should have."""
+        return self in (ArrayState.DEGRADED, ArrayState.REBUILDING)
+
+
+class ArrayRole(StrEnum):
+    """What decides an array's repair, beside its state."""
+
+    SYSTEM_MIRROR = "system-mirror"
+    """The node boots from it, and it lacks a disk, whose replacement must be able to boot. Any other fault of such an
+    array is repaired as for data."""
+
+    ZFS_POOL = "zfs-pool"
+    MD_ARRAY = "md-array"
+    BTRFS = "btrfs"
+    LVM = "lvm"
+
+
+class ArrayStatus(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a fault means for an array or pool.
+
+    Attributes:
+        name: as the node's own commands take it.
+        evidence: further lines, which the faults of one array share, such as ZFS's own `status:` and `action:`.
+    """
+
+    name: str
+    state: ArrayState
+    role: ArrayRole
+    evidence: tuple[str, ...] = ()
+
+
 class Part(msgspec.Struct, frozen=True, omit_defaults=True):
     """The subject of one line of evidence.
 
@@ -54,6 +106,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
         is_check: it is one of our own periodic checks, which fails by crashing.
         detail: its line of evidence without the serial number, for views that have just named the part. It is "" if
             there is no shorter form, or an earlier version stored the fault.
+        array: None unless it is an array or pool, or a disk of one. A fault that an earlier version stored has none.
     """
 
     name: str
@@ -71,6 +124,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
     is_check: bool = False
     model: str = ""
     detail: str = ""
+    array: ArrayStatus | None = None
 
     @property
     def short_name(self) -> str:

@@ -1,46 +1,37 @@
-"""Find failed disks and arrays in the status of md, ZFS and btrfs.
+"""Find failed disks and arrays in the status of md and btrfs.
 
-Formats: md(4), mdadm(8); zpool-status(8) of OpenZFS 2.1 to 2.3; btrfs-device(8), btrfs-filesystem(8).
+Formats: md(4), mdadm(8); btrfs-device(8), btrfs-filesystem(8).
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Final
 
 from msgspec.structs import replace
 
-from plasmatui.model.command import Completed
 from plasmatui.model.health import MIRROR_DEGRADED
-from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
 from plasmatui.text import clean_line
 
 MD: Final = "md"
-ZFS: Final = "zfs"
 BTRFS: Final = "btrfs"
 
 MD_ARGV: Final = ("sh", "-c", "! test -e /proc/mdstat || cat /proc/mdstat")
-ZFS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-xP")
-POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "list", "-H", "-o", "name")
 LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-partlabel", "-type", "l", "-printf", r"%p\t%l\n")
 
 NOT_INSTALLED: Final = 127
-NO_ZFS: Final = re.compile(rb"ZFS modules (?:are not|cannot be auto-) ?loaded|/dev/zfs and /proc/self/mounts are req")
 
 _ARRAY: Final = re.compile(r"^(md\w+) : (active|inactive|broken)(?: \([\w-]+\))?(?: (raid\d+|linear))?(.*)$")
 _MEMBER: Final = re.compile(r" ([\w/-]+)\[\d+\]((?:\([A-Z]\))*)")
 _COUNT: Final = re.compile(r"\[(\d{1,4})/(\d{1,4})\] \[[U_]+\]")
 _CONTAINER: Final = re.compile(r"super external:(?:imsm|ddf)")
 _REBUILT: Final = re.compile(r"(?:recovery|resync|reshape) *= *([\d.]+%)")
-_POOL: Final = re.compile(r"^ *pool: (\S+)$")
-_POOL_NAME: Final = re.compile(r"[A-Za-z][\w.:-]*", re.ASCII)
-_POOL_STOPPED: Final = re.compile(r"^ *state: (FAULTED|UNAVAIL|SUSPENDED)$")
-_DATA_ERRORS: Final = re.compile(r"^errors: (?!No known data errors)(\d* ?data errors|Permanent errors)")
-_VDEV: Final = re.compile(r"^\t *(\S+) +([A-Z]+)\b(?: +(\d\S*) +(\d\S*) +(\d\S*))?(?: +was (\S+))?")
-_GROUP: Final = re.compile(r"(?:NAME|mirror|raidz\d|draid\S*|spare|replacing|logs|cache|spares)(?:-\d+)?")
-_VDEV_LEVELS: Final = {"ONLINE": 1, "DEGRADED": 2, "OFFLINE": 3, "FAULTED": 3, "UNAVAIL": 3, "REMOVED": 3}
+_RECOVERY: Final = re.compile(r"recovery *=|resync *= *DELAYED")
+"""An array that waits for another one on the same disks shows `resync=DELAYED`."""
+
 _UUID: Final = re.compile(r"uuid: (\S+)")
 _TOTAL: Final = re.compile(r"Total devices (\d{1,5})")
 _DEVICE: Final = re.compile(r"^[ \t]*devid +(\d+) .*?path +(.*)$", re.MULTILINE)
@@ -53,7 +44,7 @@ _PARTITION: Final = re.compile(r"(nvme\d+n\d+|mmcblk\d+)p\d+|([shv]d[a-z]+)\d+")
 _MAY_LOSE: Final = {"raid4": 1, "raid5": 1, "raid6": 2, "raid10": 1}
 """Disks that an md array can lose, whichever they are."""
 
-_STOPPED: Final = 1000
+STOPPED_LEVEL: Final = 1000
 """The level of an array that does not work at all. Otherwise it is the number of disks that it lacks."""
 
 
@@ -76,6 +67,14 @@ class DiskNames:
     def lasting(self) -> frozenset[str]:
         """The names that have a serial number. They change when a disk comes or goes."""
         return frozenset(self._ids.values())
+
+    @property
+    def has_lvm_volumes(self) -> bool:
+        return any(path.startswith("/dev/disk/by-id/dm-uuid-LVM-") for path in self._targets)
+
+    def disk_of(self, link: str) -> str | None:
+        """Return the kernel's name of the disk that a link leads to or into, or None if there is no such link."""
+        return self._disk(link) if link in self._targets else None
 
     def lacks(self, disk: str) -> bool:
         """Whether a disk is known not to be there. Only names below /dev/disk/by-id can show that."""
@@ -109,12 +108,13 @@ def _fault(part: Part, text: str) -> PartFault:
     return PartFault(MIRROR_DEGRADED, part, clean_line(text, 400))
 
 
-def _disk_fault(part: Part, device: str, names: DiskNames, problem: str) -> PartFault:
+def disk_fault(part: Part, device: str, names: DiskNames, problem: str) -> PartFault:
+    """Return the fault of an array's member. `problem` continues a sentence that begins with the device."""
     return _fault(replace(part, detail=clean_line(f"{device} {problem}", 400)), f"{names.describe(device)} {problem}")
 
 
-def parse_md(output: str, names: DiskNames) -> Reading:
-    """Read the output of `MD_ARGV`."""
+def parse_md(output: str, names: DiskNames, data_arrays: Collection[str] = ()) -> Reading:
+    """Read the output of `MD_ARGV`. `data_arrays`: the kernel's names of those that only hold data."""
     lines = output.splitlines()
     faults: list[PartFault] = []
     well = set()
@@ -124,18 +124,27 @@ def parse_md(output: str, names: DiskNames) -> Reading:
             continue
         name = names.array(array[1])
         details = " ".join(lines[number + 1 : number + 4]).partition(" : ")[0]
+        status = _md_status(array, details, is_data=array[1] in data_arrays)
         for member, marks in _MEMBER.findall(array[4]):
             if "(F)" in marks:
-                part = names.part(member, member, group=name)
-                faults.append(_disk_fault(part, member, names, f"failed in {array[1]}"))
+                part = replace(names.part(member, member, group=name), array=status)
+                faults.append(disk_fault(part, member, names, f"failed in {array[1]}"))
             else:
                 well.add(member)
-        fault = _array_fault(array, details, names)
+        fault = _array_fault(array, details, names, status)
         if fault is None:
             well.add(name)
         else:
             faults.append(fault)
     return Reading(MD, tuple(faults), frozenset(well))
+
+
+def _md_status(array: re.Match[str], details: str, *, is_data: bool) -> ArrayStatus:
+    device = clean_line(array[1], 80)
+    if array[2] != "active":
+        return ArrayStatus(device, ArrayState.STOPPED, ArrayRole.MD_ARRAY)
+    state = ArrayState.REBUILDING if _RECOVERY.search(details) else ArrayState.DEGRADED
+    return ArrayStatus(device, state, ArrayRole.MD_ARRAY if is_data else ArrayRole.SYSTEM_MIRROR)
 
 
 def parse_arrays(output: str, names: DiskNames) -> dict[str, tuple[str, ...]]:
@@ -172,14 +181,14 @@ def md_without(output: str, member: str) -> Remainder | None:
     return None
 
 
-def _array_fault(array: re.Match[str], details: str, names: DiskNames) -> PartFault | None:
+def _array_fault(array: re.Match[str], details: str, names: DiskNames, status: ArrayStatus) -> PartFault | None:
     device, state, level, members = array.groups()
     if _CONTAINER.search(details):  # it only holds the metadata of other arrays, and is always inactive
         return None
     left = ", ".join(names.describe(name) for name, marks in _MEMBER.findall(members) if "(F)" not in marks)
     count = _COUNT.search(details)
     if state != "active":
-        lacking = _STOPPED
+        lacking = STOPPED_LEVEL
         text = f"{device} is {state}; what is left is {left or 'unknown'}"
     elif count is not None and int(count[2]) < int(count[1]):
         lacking = int(count[1]) - int(count[2])
@@ -188,83 +197,7 @@ def _array_fault(array: re.Match[str], details: str, names: DiskNames) -> PartFa
         text += f" and is being rebuilt, {rebuilt[1]}" if rebuilt else f"; what is left is {left or 'unknown'}"
     else:
         return None
-    return _fault(Part(names.array(device), PartKind.ARRAY, lacking, label=device[:80]), text)
-
-
-def parse_pools(done: Completed | None) -> frozenset[str] | None:
-    """Return the imported pools from the result of `POOLS_ARGV`, or None if it does not tell."""
-    if done is None:
-        return None
-    if done.status == NOT_INSTALLED or NO_ZFS.search(done.err):
-        return frozenset()
-    if done.status != 0:
-        return None
-    lines = [line for line in done.out.decode(errors="replace").splitlines() if line != "no pools available"]
-    names = [line.partition("\t")[0] for line in lines]
-    if not all(map(_POOL_NAME.fullmatch, names)):
-        return None
-    return frozenset(name[:80] for name in names)
-
-
-def parse_zfs(output: str, names: DiskNames) -> Reading:
-    """Read the output of `ZFS_ARGV`, which lists only the pools that have a fault."""
-    if not output.strip():
-        return Reading(ZFS, problem="zpool printed nothing")
-    return Reading(ZFS, tuple(_zfs_faults(output, names)), only_faults="no pools available" not in output)
-
-
-def _zfs_faults(output: str, names: DiskNames) -> Iterator[PartFault]:
-    pool = ""
-    for line in output.splitlines():
-        if found := _POOL.match(line):
-            pool = clean_line(found[1], 80)
-        elif found := _POOL_STOPPED.match(line):
-            yield _fault(Part(pool, PartKind.ARRAY, _STOPPED), f"the pool {pool} is {found[1]}")
-        elif found := _DATA_ERRORS.match(line):
-            text = f"the pool {pool} has {found[1].lower()}; `zpool status -v` names the damaged files"
-            yield _fault(Part(f"{pool} data", PartKind.ARRAY, label=pool), text)
-        elif found := _VDEV.match(line):
-            yield from _vdev_faults(found, pool, names)
-
-
-def _vdev_faults(vdev: re.Match[str], pool: str, names: DiskNames) -> Iterator[PartFault]:
-    name, state, read, write, checksum, former_path = vdev.groups()
-    if name == pool or _GROUP.fullmatch(name) or state not in _VDEV_LEVELS:
-        return
-    path = former_path or name
-    part = names.part(path, path, group=pool, level=_VDEV_LEVELS[state])
-    if state != "ONLINE":
-        number = f"; zpool knows it as {name}" if former_path else ""
-        yield _disk_fault(part, path, names, f"of the pool {pool} is {state}{number}")
-    elif {read, write, checksum} - {"0", None}:  # large counts are short: 1.20K
-        counts = f"{read} read, {write} write, {checksum} checksum"
-        advice = "after a clean scrub, `zpool clear` resets them"
-        yield _disk_fault(part, path, names, f"of the pool {pool} had errors ({counts}); {advice}")
-
-
-def pool_survives(output: str, device: str) -> bool | None:
-    """Whether a pool keeps its data without a device such as `sdb1`. None if `zpool status -LP` does not list it."""
-    rows = [
-        (len(line) - len(line.lstrip("\t ")), found) for line in output.splitlines() if (found := _VDEV.match(line))
-    ]
-    place = next((index for index, (_, row) in enumerate(rows) if row[1] == f"/dev/{device}"), None)
-    if place is None:
-        return None
-    depth = rows[place][0]
-    top = next((index for index in range(place, -1, -1) if rows[index][0] < depth), None)
-    if top is None or (rows[place][1][3] is None):  # a spare has no counters, and holds no data
-        return None
-    others = []
-    for index in range(top + 1, len(rows)):
-        if rows[index][0] < depth:
-            break
-        if rows[index][0] == depth and index != place:
-            others.append(rows[index][1][2])
-    group = rows[top][1][1]
-    if group.startswith(("mirror-", "replacing-", "spare-")):
-        return "ONLINE" in others
-    parity = re.match(r"(?:raidz|draid)(\d)", group)
-    return parity is not None and sum(state != "ONLINE" for state in others) < int(parity[1])
+    return _fault(Part(names.array(device), PartKind.ARRAY, lacking, label=device[:80], array=status), text)
 
 
 def btrfs_argv(mount: str) -> tuple[str, ...]:
@@ -301,10 +234,15 @@ def parse_btrfs(
                 count -= old_errors[key]
             part = names.part(f"{array} disk {number}", path, group=array, level=len(str(count)))
             if count:
+                part = replace(part, array=ArrayStatus(array, ArrayState.DISK_ERRORS, ArrayRole.BTRFS))
                 advice = "after a clean scrub, `btrfs device stats -z` resets them"
                 if total == 1:
                     advice = "it is the only disk, so copy its data elsewhere first"
-                faults.append(_disk_fault(part, path, names, f"of {array} had {count} errors; {advice}"))
+                faults.append(
+                    disk_fault(
+                        part, path, names, f"of {array} had {count} {'error' if count == 1 else 'errors'}; {advice}"
+                    )
+                )
             else:
                 well.add(part.name)
     return Reading(BTRFS, tuple(faults), frozenset(well)), old_errors
@@ -328,5 +266,7 @@ def _lacking_disks(array: str, devices: list[tuple[str, str]], total: int, names
             serials.append(names.part(array, former[0]).serial)
     rest = f"; what is left is {', '.join(map(names.describe, left)) or 'unknown'}"
     serial = ", ".join(filter(None, serials))
-    part = Part(array, PartKind.ARRAY, total - len(left), serial=serial, detail=clean_line(detail + rest, 400))
+    status = ArrayStatus(array, ArrayState.DEGRADED, ArrayRole.BTRFS)
+    detail = clean_line(detail + rest, 400)
+    part = Part(array, PartKind.ARRAY, total - len(left), serial=serial, detail=detail, array=status)
     return _fault(part, text + rest)

@@ -66,6 +66,7 @@ def fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> F
     if len(parts_of(faults)) == 1:  # with several, each line must say which part it is about
         faults = [_without_serial(fault, serials) for fault in faults]
     lines = [line for fault in faults for line in _evidence(state, fault, now, is_alone=len(faults) == 1)]
+    lines += (line for fault in faults for line in fault.array_evidence)
     if finding.id in OF_SERVICES:
         lines[:0] = (f"{unit}: {ending}" for unit, ending in state.units_down.endings)
     return FaultText(fact, "", tuple(dict.fromkeys(lines)), fix)
@@ -83,7 +84,8 @@ def _without_serial(fault: Fault, shown: str) -> Fault:
     part = fault.part
     if part is None or not shown or part.serial != shown or not part.detail:
         return fault
-    name = "" if fits_on_tile(part) else part.short_name
+    is_named = fits_on_tile(part) or part.array is not None  # the detail of an array's disk begins with its device
+    name = "" if is_named else part.short_name
     return replace(fault, evidence=(": ".join(filter(None, (name, part.model, part.detail))),))
 
 

@@ -23,7 +23,7 @@ from plasmatui.model.health import (
 )
 from plasmatui.model.judgement import FRESH, Fault, boot_fault, judge
 from plasmatui.model.node import Finding, NodeState
-from plasmatui.model.parts import Part, PartKind, Verdict
+from plasmatui.model.parts import ArrayRole, ArrayState, Part, PartKind, Verdict
 from plasmatui.model.why_off import OffReason
 from plasmatui.report.conditions import OF_VERDICT, colour_of, sign_of
 from plasmatui.report.finding import SHOWN, TO_FIX, gist, page_line
@@ -34,6 +34,13 @@ from plasmatui.text import clean_line
 _OF_SERVICES: Final = {"service-unhealthy": "unhealthy", "service-silent": "not responding"}
 """Findings whose subjects are services."""
 _OF_PARTS: Final = {DISK_FULL: "full", DISK_FAILING: "failing", STORAGE_MISSING: "missing", PART_SILENCED: "silenced"}
+_OF_ARRAYS: Final = {
+    ArrayState.SUSPENDED: "suspended",
+    ArrayState.STOPPED: "stopped",
+    ArrayState.DATA_DAMAGED: "damaged",
+    ArrayState.DISK_ERRORS: "errors",
+    ArrayState.REBUILDING: "rebuilding",
+}
 _WHY_OFF: Final = {
     OffReason.HEAT: "overheated",
     OffReason.POWER_FAULT: "power fault",
@@ -149,7 +156,7 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
         return "monitoring failed"
     if _named_part(faults[0]) is not None:
         part, *others = parts_of(faults)
-        kind = "PSU" if part.kind is PartKind.SUPPLY else words_of(part.kind)
+        kind = "PSU" if part.kind is PartKind.SUPPLY else _kind_of(part)
         name = part.short_name if fits_on_tile(part) else kind
         more = f" +{len(others)}" if others else ""
         return f"{clean_line(name)} {_state_of(part, faults)}{more}"
@@ -165,7 +172,10 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
 
 def _state_of(part: Part, faults: Sequence[Fault]) -> str:
     id_ = next(each.finding.id for each in faults if each.part == part)
-    if id_ == MIRROR_DEGRADED and part.kind is PartKind.DISK:  # it has dropped out, or has errors
+    if part.array is not None and part.array.state in _OF_ARRAYS:
+        return _OF_ARRAYS[part.array.state]
+    is_of_mirror = part.array is None or part.array.role is ArrayRole.SYSTEM_MIRROR
+    if id_ == MIRROR_DEGRADED and part.kind is PartKind.DISK and is_of_mirror and fits_on_tile(part):
         return "mirror fault"
     return _OF_PARTS.get(id_, "fault")
 
@@ -202,8 +212,15 @@ def headlines(glyph: Glyphs, state: NodeState, faults: Sequence[Fault], now: flo
     return lines or [headline(fault_words(state, faults), "", first.since)]
 
 
+def _kind_of(part: Part) -> str:
+    if part.array is None or part.kind is PartKind.DISK:
+        return words_of(part.kind)
+    is_pool = part.array.role is ArrayRole.ZFS_POOL or part.array.state is ArrayState.FULL
+    return "pool" if is_pool else words_of(part.kind)
+
+
 def _title(part: Part) -> str:
-    kind = words_of(part.kind)
+    kind = _kind_of(part)
     if kind in part.short_name.lower():
         return part.short_name
     return f"{'power supply' if part.kind is PartKind.SUPPLY else kind} {part.short_name}"

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from plasmatui.model.array_repairs import repair_of, urgency_of
 from plasmatui.model.diagnosis import Cause
 from plasmatui.model.evidence import OF_SERVICES, failed_workloads
 from plasmatui.model.failed import FailedOperation
@@ -17,7 +18,7 @@ from plasmatui.model.judgement import Fault, boot_fault, judge
 from plasmatui.model.next_step import Basis, ByHand, NextStep
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Order
-from plasmatui.model.parts import Part, Verdict
+from plasmatui.model.parts import Verdict
 from plasmatui.model.repairs import (
     ACTIONS,
     BEFORE_POWER_ON,
@@ -222,12 +223,14 @@ def by_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand:
     id_ = faults[0].finding.id
     alike = [each for each in faults if each.finding.id == id_]
     text = fault_text(state, alike)
-    what = ACTIONS.get(id_, _FIX)
+    most_urgent = min(alike, key=lambda each: urgency_of(each.part))
+    repair = repair_of(most_urgent.part)
+    what = ACTIONS.get(id_, _FIX) if repair is None else repair.what
     if are_crashed_checks(alike):
         what = FOR_CRASHED_CHECK.replace("NODE", state.name)
     return ByHand(
         what,
-        _recipe_of(id_, alike[0].part),
+        recipe_of(most_urgent),
         (state.name,),
         tuple(each.part.name for each in alike if each.part and each.part.name),
         fact=f"{state.name}: {text.fact}.",
@@ -235,6 +238,10 @@ def by_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand:
     )
 
 
-def _recipe_of(finding: str, part: Part | None = None) -> Recipe:
-    kind = kind_of(finding)
-    return FAILED_OPERATION if kind is None else kind.recipe_for(part)
+def recipe_of(fault: Fault) -> Recipe:
+    """Return the section of the manual that helps with a fault."""
+    kind = kind_of(fault.finding.id)
+    if kind is None:
+        return FAILED_OPERATION
+    repair = repair_of(fault.part)
+    return kind.recipe_for(fault.part) if repair is None else repair.recipe

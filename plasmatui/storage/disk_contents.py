@@ -15,6 +15,7 @@ import msgspec
 from plasmatui.model.disk_health import DiskHealth
 from plasmatui.nix import mirrors
 from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.storage.zfs import pool_survives
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 
@@ -95,7 +96,7 @@ class Layout:
         if "_rimage_" in block.name:  # a leg of LVM's own RAID
             is_covered = is_covered or None
         if block.fstype == "zfs_member":
-            yield f"the pool {block.label}", is_covered or mirrors.pool_survives(self.pools, block.name)
+            yield f"the pool {block.label}", is_covered or pool_survives(self.pools, block.name)
         elif block.fstype == "btrfs":
             mount = self.mount_of(block)
             yield mount or "an unmounted btrfs", is_covered or _btrfs_survives(self.btrfs.get(mount, ""))

@@ -12,6 +12,7 @@ from plasmatui.model.command import Completed
 from plasmatui.nix import mirrors
 from plasmatui.remote.answers import is_silent, until_answered
 from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.storage import zfs
 from plasmatui.storage.fstab import FstabEntry, parse_fstab
 from plasmatui.storage.mount_origin import ByHand, ask_mounted_by_hand
 from plasmatui.storage.mount_table import MOUNTS_ARGV, mount_sources
@@ -26,7 +27,7 @@ FSTAB_ARGV: Final = (
     "-c",
     f"test -e /run/systemd/container && echo '{_IN_CONTAINER}'; ! test -e /etc/fstab || cat /etc/fstab",
 )
-QUESTIONS: Final = (MOUNTS_ARGV, FSTAB_ARGV, mirrors.MD_ARGV, mirrors.LINKS_ARGV, mirrors.POOLS_ARGV)
+QUESTIONS: Final = (MOUNTS_ARGV, FSTAB_ARGV, mirrors.MD_ARGV, mirrors.LINKS_ARGV, zfs.POOLS_ARGV)
 
 _MAX_PATHS: Final = 256
 _IMPORT_UNIT: Final = re.compile(r"zfs-import[-@](?!cache\.|scan\.)(.+)\.service")
@@ -83,7 +84,7 @@ def parse_presence(answers: Sequence[Completed | None], units: Units | None) -> 
         arrays = mirrors.parse_arrays(output_of(md), mirrors.DiskNames(output_of(links)))
     mounted = mount_sources(output_of(table)) or None
     # Without fstab, a pool would look as if it had left the configuration.
-    imported = None if entries is None else mirrors.parse_pools(pools)
+    imported = None if entries is None else zfs.parse_pools(pools)
     is_container = output_of(fstab).startswith(_IN_CONTAINER)
     return Presence(mounted, entries, arrays, imported, _configured_pools(entries or (), units), is_container)
 

@@ -199,6 +199,7 @@ async def test_an_array_that_is_gone(site, machine, mdstat, partitions, boots, i
 
 async def test_a_pool_that_fills_up_is_one_alert_and_a_quota_is_another(site, machine):
     def fill(free, *, quota=None):
+        machine.free_in_pools = free
         rows = [f"{1000 * (n + 1) + free} {free} - -" for n in range(60)]
         machine.outputs["/tank/d000"] = "\n".join([*rows[:-1], quota or rows[-1]])
 
@@ -209,7 +210,7 @@ async def test_a_pool_that_fills_up_is_one_alert_and_a_quota_is_another(site, ma
     fill(10)
     assert await site.told(200) == []
     fill(10**6)
-    assert await site.told(200) == [["RESOLVED n001: disk-full /tank/d000"]]
+    assert await site.told(200) == [["RESOLVED n001: disk-full tank"]]
     fill(10**6, quota="1000 0 - -")
     assert await findings(site) == {"disk-full": ("/tank/d059",)}
 

@@ -27,7 +27,7 @@ from plasmatui.remote import apart
 from plasmatui.remote.facts import FACTS_ARGV
 from plasmatui.remote.opener import CONNECT_LIMIT
 from plasmatui.remote.units import units_argv
-from plasmatui.storage import presence
+from plasmatui.storage import presence, zfs
 from tests.unit.remote.test_facts import nixos_output
 
 SYSTEM = "/nix/store/aaaaaaaa-nixos-system-n1-25.11.1"
@@ -57,6 +57,7 @@ class Machine:
         self.sensors = {each: supply(each) for each in ("PS1", "PS2")}
         self.failed_disks = set()
         self.full = set()
+        self.spaces = {}  # the rows of df, by mount point
         self.hanging = set()
         self.pools = HEALTHY_POOLS
         self.failed_units = "[]"
@@ -65,10 +66,12 @@ class Machine:
         self.endings = {}  # for each unit, the ids of the journal's messages about its runs
         self.serial_ports = ()
         self.imported = {"tank"}
+        self.free_in_pools = 10**6
         self.mounts = MOUNTS
         self.fstab = "/dev/sda2 / ext4 defaults 0 1\n"
         self.boots = 0
         self.outputs = {}  # by a word of the program's arguments; they replace the usual ones
+        self.failures = {}  # the same, for whole results
         self._is_open = False
 
     @property
@@ -88,6 +91,8 @@ class Machine:
             raise CommandError("ssh-timeout", "it did not end")
         if "stty" in argv:
             return Completed(0) if argv[-1] in self.serial_ports else Completed(1, b"", b"stty: Input/output error\n")
+        for word in self.failures.keys() & argv:
+            return self.failures[word]
         return Completed(0, self._output(tuple(argv)).encode())
 
     async def run_in_background(self, argv, output, first_input):
@@ -100,6 +105,8 @@ class Machine:
             if f"UNIT={unit}" in argv:
                 count = int(re.search(r"--lines=(\d+)", " ".join(argv))[1])
                 return "".join(json.dumps({"MESSAGE_ID": each}) + "\n" for each in endings[-count:])
+        if "df" in argv and argv[-1] in self.spaces:
+            return "".join(f"{self.spaces[path]}\n" for path in argv if path.startswith("/"))
         if "df" in argv:
             return f"1000 {0 if argv[-1] in self.full else 500} 100 50\n"
         if argv == mirrors.MD_ARGV:
@@ -109,8 +116,9 @@ class Machine:
             FACTS_ARGV: FACTS.replace("boot_id:", f"boot_id:{self.boots}"),
             filesystems.MOUNTS_ARGV: self.mounts,
             presence.FSTAB_ARGV: self.fstab,
-            mirrors.POOLS_ARGV: "".join(f"{pool}\n" for pool in self.imported),
-            mirrors.ZFS_ARGV: self.pools,
+            zfs.POOLS_ARGV: "".join(f"{pool}\toff\n" for pool in self.imported),
+            zfs.SPACE_ARGV: "".join(f"{pool}\t100000\t{self.free_in_pools}\n" for pool in self.imported),
+            zfs.STATUS_ARGV: self.pools,
             units_argv(()): f"{self.state}\n--\n{self.failed_units}\n--\n{self._shown_units()}",
         }
         return known.get(argv, "")

@@ -9,8 +9,9 @@ from msgspec.structs import replace
 
 from plasmatui.base.pages import find_page
 from plasmatui.client.orders import parse
-from plasmatui.model import wire
+from plasmatui.model import array_repairs, wire
 from plasmatui.model.failed import FailedOperation
+from plasmatui.model.findingkind import Recipe
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.life_signs import LifeSigns
@@ -139,6 +140,7 @@ DEAD_DISK = found("mirror-degraded", evidence=("sdb2 failed",), subjects=(Part("
 def test_every_recipe_is_a_section_of_the_manual():
     parts = (None, Part("Drive 3", PartKind.DISK))
     recipes = {RESCUE, *(kind.recipe_for(part) for kind in FINDINGS.values() for part in parts)}
+    recipes |= {each for each in vars(array_repairs).values() if isinstance(each, Recipe)}
     pages = {recipe.page for recipe in recipes}
     headings = {(page, section.heading) for page in pages for section in find_page(page).sections()}
     assert {(recipe.page, recipe.heading) for recipe in recipes} - headings == set()

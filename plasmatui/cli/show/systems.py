@@ -48,7 +48,7 @@ def _fault_json(fault: Fault) -> dict[str, Any]:
         "finding": fault.finding.id,
         "verdict": fault.verdict,
         "part": None if part is None else {"name": part.name, "kind": part.kind, "serial": part.serial or None},
-        "evidence": fault.evidence,
+        "evidence": (*fault.evidence, *fault.array_evidence),
         "since": fault.since or None,
         "read": fault.read,
     }

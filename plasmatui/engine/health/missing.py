@@ -10,12 +10,13 @@ from msgspec.structs import replace
 
 from plasmatui.checks.filesystems import FILE_SYSTEMS
 from plasmatui.engine.health.part_faults import NodeParts
-from plasmatui.model.health import STORAGE_MISSING, STORAGE_NOT_MOUNTED
+from plasmatui.model.health import DISK_FULL, STORAGE_MISSING, STORAGE_NOT_MOUNTED
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
-from plasmatui.nix.mirrors import MD, ZFS, DiskNames
+from plasmatui.nix.mirrors import MD, DiskNames
 from plasmatui.storage.expected import Holdings, expected_storage, kept_mounts
 from plasmatui.storage.fstab import FstabEntry
 from plasmatui.storage.presence import Presence
+from plasmatui.storage.zfs import ZFS
 from plasmatui.text import clean_line
 
 
@@ -133,13 +134,14 @@ class Comparison:
         return has_its_disks and self._was_well_in_this_boot(array)
 
     def _was_well_in_this_boot(self, array: str) -> bool:
-        has_fault = any(array in (fault.part.name, fault.part.group) for fault in self.known.faults)
+        parts = (fault.part for fault in self.known.faults if fault.finding != DISK_FULL)
+        has_fault = any(array in (part.name, part.group) for part in parts)
         return self.boot_id == self.known.boot_id and not has_fault
 
 
 def _missing_names(known: NodeParts, source: str) -> frozenset[str]:
-    """Return the parts of a source that were missing at the last reading."""
-    faults = (fault for fault in known.faults if fault.finding == STORAGE_MISSING)
+    """Return the parts of a source that were missing at the last reading. A suspended pool is there, and unusable."""
+    faults = (fault for fault in known.faults if fault.finding == STORAGE_MISSING and fault.part.array is None)
     return frozenset(fault.part.name for fault in faults if fault.part.source == source)
 
 

@@ -5,20 +5,22 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
 from plasmatui.checks import filesystems
+from plasmatui.engine.health.boot_partitions import as_part_of_mirror_fault, boot_partitions_of_failed_disks
 from plasmatui.engine.health.missing import Comparison
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.command import Completed
-from plasmatui.model.health import DiskUsage
+from plasmatui.model.health import DISK_FULL, DiskUsage
 from plasmatui.model.parts import Reading
 from plasmatui.nix import mirrors
 from plasmatui.nix.mirrors import NOT_INSTALLED
 from plasmatui.remote.apart import ask_apart, output_of, why_failed
-from plasmatui.storage import presence
+from plasmatui.storage import lvm, presence, zfs
 from plasmatui.storage.expected import Holdings, expected_storage, units_of_optional_storage
 
 if TYPE_CHECKING:
@@ -60,7 +62,7 @@ class Storage:
     Attributes:
         disks: the usage of the system's own file systems. skipped: how many file systems were not asked for theirs.
         disk_names: see `DiskNames.lasting`.
-        optional_units: those that may fail because a file system that is not expected is absent.
+        optional_units: those that may fail because an absent file system is not expected, or was on a failed disk.
         probe_paths: the mount points whose free space can be polled.
     """
 
@@ -84,17 +86,28 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
     mounts = filesystems.parse_mounts(output_of(mount_table))
     btrfs_paths = [mount.path for mount in mounts.watched if mount.kind == "btrfs"]
     space_questions = [filesystems.space_argv(pool) for pool in mounts.by_pool().values()]
-    questions = (mirrors.ZFS_ARGV, mirrors.POOLS_ARGV, *space_questions, *map(mirrors.btrfs_argv, btrfs_paths))
-    zfs, pools, *rest = await ask_apart(host, questions)
-    spaces = rest[: len(space_questions)]
-    btrfs_answers = dict(zip(btrfs_paths, rest[len(space_questions) :], strict=True))
+    # dmsetup would load its kernel module on a node that has no use for it.
+    lvm_questions = [lvm.STATUS_ARGV] if names.has_lvm_volumes else []
+    btrfs_questions = [mirrors.btrfs_argv(path) for path in btrfs_paths]
+    zfs_questions = (zfs.STATUS_ARGV, zfs.POOLS_ARGV, zfs.SPACE_ARGV)
+    answers = iter(await ask_apart(host, (*zfs_questions, *space_questions, *btrfs_questions, *lvm_questions)))
+    pool_status, pools, pool_space = islice(answers, len(zfs_questions))
+    spaces = list(islice(answers, len(space_questions)))
+    btrfs_answers = {path: next(answers) for path in btrfs_paths}
+    of_lvm = lvm.parse_lvm(next(answers)) if lvm_questions else _without_lvm(links, known)
 
+    of_zfs = _zfs(pool_status, names, mounts, known)
+    stopped = {fault.part.name for fault in of_zfs.faults if fault.part.level == mirrors.STOPPED_LEVEL}
+    pool_spaces = zfs.parse_spaces(pool_space, pools, mounts.zfs_pools, stopped)
     damaged = filesystems.parse_ext4_errors(output_of(ext4))
-    of_file_systems, disks = filesystems.judge_file_systems(mounts, spaces, damaged, given.ignored)
+    full_before = {fault.part.name for fault in known.faults if fault.finding == DISK_FULL}
+    of_file_systems, disks = filesystems.judge_file_systems(
+        mounts, spaces, damaged, pool_spaces, given.ignored, full_before
+    )
     # Polling would keep an automount from expiring, and leave a process behind on a file system that hangs.
     answering = (pool for pool, done in zip(mounts.by_pool().values(), spaces, strict=True) if done is not None)
     probe_paths = tuple(mount.path for pool in answering for mount in pool if mount in mounts.permanent)
-    readings = [_md(md, names), _zfs(zfs, names, is_mounted=any(each.kind == "zfs" for each in mounts.watched))]
+    readings = [_md(md, names, mounts), of_zfs, of_lvm]
     old_errors = known.old_errors
     if mounts.of_system:
         of_btrfs, old_errors = _btrfs(btrfs_answers, names, old_errors)
@@ -129,7 +142,9 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
     boot_id = given.boot_id if is_complete else known.boot_id
     completed = tuple(map(comparison.completed, readings))
     expected = comparison.expected
-    optional_units = units_of_optional_storage(expected, present)
+    lost_with_disk = boot_partitions_of_failed_disks(completed, known, present, names)
+    completed = as_part_of_mirror_fault(completed, lost_with_disk)
+    optional_units = units_of_optional_storage(expected, present).union(*(each.units for each in lost_with_disk))
     return Storage(
         completed,
         disks,
@@ -151,19 +166,30 @@ def _ending_nothing(reading: Reading, known: NodeParts) -> Reading:
     return replace(reading, unknown=reading.unknown | unlisted)
 
 
-def _md(done: Completed | None, names: mirrors.DiskNames) -> Reading:
+def _md(done: Completed | None, names: mirrors.DiskNames, mounts: filesystems.Mounts) -> Reading:
+    """An array that is not mounted itself may hold the system below LVM or LUKS."""
     if done is None or done.status != 0:
         return Reading(mirrors.MD, problem=why_failed("cat /proc/mdstat", done))
-    return mirrors.parse_md(output_of(done), names)
+    return mirrors.parse_md(output_of(done), names, data_arrays=mounts.other_sources)
 
 
-def _zfs(done: Completed | None, names: mirrors.DiskNames, *, is_mounted: bool) -> Reading:
+def _zfs(done: Completed | None, names: mirrors.DiskNames, mounts: filesystems.Mounts, known: NodeParts) -> Reading:
     if done is not None and done.status == 0:
-        return mirrors.parse_zfs(output_of(done) or done.err.decode(errors="replace"), names)
+        parts = (fault.part for fault in known.faults if fault.part.source == zfs.ZFS)
+        failed_before = {part.name for part in parts if part.array and part.array.state.lacks_disk}
+        output = output_of(done) or done.err.decode(errors="replace")
+        return zfs.parse_zfs(output, names, mounts.booted_from, failed_before)
     # A container may lie on its host's pool, and has no zpool.
-    if done is not None and (done.status == NOT_INSTALLED or (mirrors.NO_ZFS.search(done.err) and not is_mounted)):
-        return Reading(mirrors.ZFS)
-    return Reading(mirrors.ZFS, problem=why_failed("zpool", done))
+    is_mounted = any(each.kind == "zfs" for each in mounts.watched)
+    if done is not None and (done.status == NOT_INSTALLED or (zfs.is_absent(done) and not is_mounted)):
+        return Reading(zfs.ZFS)
+    return Reading(zfs.ZFS, problem=why_failed("zpool", done))
+
+
+def _without_lvm(links: Completed | None, known: NodeParts) -> Reading:
+    """The volumes are gone only if the list of disks says so."""
+    standing = frozenset(fault.part.name for fault in known.faults if fault.part.source == lvm.LVM)
+    return Reading(lvm.LVM, unknown=standing if links is None else frozenset())
 
 
 def _btrfs(

@@ -154,14 +154,18 @@ findings:
     severity: error
     machine: disk
     verdict: needs-part
-    cause: A file system of the node is full.
+    cause: A file system or pool of the node is full.
     remedy: >-
-      Run `plasmatui ssh NODE -- df -h`, or `df -i` for inodes. On the node, `nix-collect-garbage` frees the store. If
-      the file system is meant to be full, add its mount point to the node's `ignore_sensors`.
+      Run `plasmatui ssh NODE -- df -h`, or `df -i` for inodes. On the node, `nix-collect-garbage` frees the store. On
+      ZFS, check the snapshots. If it is meant to be full, add its mount point or the pool's name to the node's
+      `ignore_sensors`.
     recipe: {page: disks, heading: Free a full file system}
-    seen: Less than 2 % of the bytes or inodes of a local, writable file system is free.
+    seen: >-
+      Less than 2 % is free of the bytes or inodes of a local, writable file system, of a ZFS pool, or of the data or
+      metadata space of an LVM thin pool.
     example:
       - 0 B of 100 GB free on /
+      - 'the pool tank is full: 12 GB of 4.0 TB free'
 
   - id: file-system-failed
     severity: error
@@ -212,12 +216,13 @@ findings:
     cause: A file system, array or pool that the node should have is not there. Services may be writing to the root disk instead.
     remedy: >-
       Possible causes are a dead or unplugged disk, a missing driver, or a manual unmount. Stop the services that use
-      the storage, and follow `plasmatui help disks bring-back-a-missing-file-system`.
+      the storage, and follow `plasmatui help disks bring-back-a-missing-file-system`. For a suspended pool, follow
+      `plasmatui help disks repair-a-data-pool`.
     recipe: {page: disks, heading: Bring back a missing file system}
     seen: >-
       A local file system that the boot should mount is not mounted, a disk of `data_disks` is gone, or an md array or a
       ZFS pool of the node's configuration is gone. Entries with `noauto`, automounts, and what a person or a job has
-      mounted or imported do not count.
+      mounted or imported do not count. Any ZFS pool that is suspended does.
     example:
       - /srv/data (/dev/disk/by-id/ata-...) is not mounted
       - the pool tank is not imported
@@ -380,9 +385,9 @@ findings:
     verdict: needs-part
     cause: A disk or an array has a fault. If another disk fails, data may be lost.
     remedy: >-
-      Follow `plasmatui help disks replace-a-mirrors-disk`, or for btrfs `plasmatui help disks replace-a-btrfs-disk`. An
-      array that is being rebuilt only needs time.
-    seen: md, ZFS or btrfs reports a failed or missing disk, errors of a disk or of data, or an array that has stopped.
+      For a disk of the system's mirror, follow `plasmatui help disks replace-a-mirrors-disk`. Otherwise the node's next
+      step names the recipe in `plasmatui help disks`. An array that is being rebuilt only needs time.
+    seen: md, ZFS, btrfs or LVM reports a failed or missing disk, errors of a disk or of data, or an array that has stopped.
     example:
       - 'sdb2 (/dev/disk/by-id/ata-...) failed in md126'
       - 'md126 (raid1) has 1 of 2 disks; what is left is sda2 (/dev/disk/by-id/ata-...)'

@@ -11,6 +11,7 @@ from typing import Final, Protocol
 from msgspec.structs import replace
 
 from plasmatui import units
+from plasmatui.model.array_repairs import redundancy_notes
 from plasmatui.model.busy import Blocker, BlockerKind
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import accepts_login, unless_future
@@ -127,7 +128,7 @@ async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
     unsafe = next((each for each in named if each.kind is HazardKind.UNSAFE_TO_START), None)
     if unsafe is not None and state.why_off is not None:
         plan = replace(plan, unsafe_start=UnsafeStart(unsafe.text, state.why_off.reasons))
-    return replace(plan, notes=(*plan.notes, *notes), hazards=tuple(notes))
+    return replace(plan, notes=(*plan.notes, *notes, *redundancy_notes(state, effects)), hazards=tuple(notes))
 
 
 class HeldWork(Protocol):

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from plasmatui.sim.host.disk import GIB, Disk, Partition
 from plasmatui.sim.host.host import Host
+from plasmatui.sim.host.volumes import POOL, POOL_FILES, POOL_MOUNT, has_pool, pool_free
 
 BUSY = "/srv/old"
 
@@ -66,6 +67,8 @@ def mounts(host: Host) -> list[Mount]:
         found.append(DATA)
     if host.unlocked_after is not None:
         found.append(VAULT)
+    if has_pool(host):  # its size leaves out what snapshots hold
+        found.append(Mount(POOL_MOUNT, POOL, "zfs", POOL_FILES + pool_free(host), POOL_FILES))
     found.append(Mount("/run", "tmpfs", "tmpfs", memory // 4, 12 << 20))
     return sorted(found, key=lambda mount: mount.target)
 

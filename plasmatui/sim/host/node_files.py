@@ -24,6 +24,7 @@ from plasmatui.sim.host.file_tree import DIRECTORY, File, FileTree
 from plasmatui.sim.host.host import Host
 from plasmatui.sim.host.mounts import DATA, VAULT, fstab, mountinfo
 from plasmatui.sim.host.system import InstalledSystem
+from plasmatui.sim.host.volumes import LVM_LINK, POOL_MOUNT, POOL_STATE_FILE, has_lvm, has_pool, pool_state
 
 PROFILE = "/nix/var/nix/profiles/system"
 _NG_SINCE = "25.11"
@@ -113,6 +114,11 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
         yield DATA.target, File(DIRECTORY)
         if "unlocked-by-hand" in host.faults:
             yield VAULT.target, File(DIRECTORY)
+        if has_pool(host):
+            yield POOL_MOUNT, File(DIRECTORY)
+            yield POOL_STATE_FILE, _text(f"{pool_state(host)}\n")
+        if has_lvm(host):
+            yield LVM_LINK, _link("../../dm-4")
         yield from _self_restart()
     if host.system is not None and "other-linux" in host.faults:
         yield "/etc/debian_version", _text("13.1\n")

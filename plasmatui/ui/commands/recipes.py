@@ -11,6 +11,7 @@ from plasmatui.model.next_step import ByHand
 from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.faults import faults_to_show
 from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.treatments import recipe_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import step_lines
 from plasmatui.ui.screens.docs import Place
@@ -27,7 +28,7 @@ def place_of(context: Context, recipe: Recipe, node: str, step: ByHand | None = 
     shown = set()
     for fault in faults_to_show(state):
         kind = FINDINGS.get(fault.finding.id)
-        if kind is None or recipe != kind.recipe_for(fault.part):
+        if kind is None or recipe != recipe_of(fault):
             continue
         shown.add(kind.id)
         text = fault_text(state, (fault,), context.clock())

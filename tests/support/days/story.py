@@ -37,7 +37,8 @@ WRONG_MOUNTS = {"generation-unbootable", "unbootable-since"}
 
 BUSY = ("inhibitor", "weak-inhibitor", "package-manager")
 
-NOT_AT_RANDOM = {"long-fsck", "thermal-trip", "lid-open", *BUSY, "networkd-fails"}
+OF_POOLS = {name for name in CATALOGUE if name.startswith(("zfs-", "lvm-"))}
+NOT_AT_RANDOM = {"long-fsck", "thermal-trip", "lid-open", *BUSY, "networkd-fails", *OF_POOLS}
 """The last concerns only `install --kexec`. The others have stories of their own."""
 
 LASTING = (

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.model.command import Completed
-from plasmatui.nix.mirrors import DiskNames, parse_btrfs, parse_md, parse_pools, parse_zfs
+from plasmatui.nix.mirrors import DiskNames, parse_btrfs, parse_md
+from plasmatui.storage.zfs import parse_pools, parse_zfs
 
 WHOLE = """\
 Personalities : [raid1]

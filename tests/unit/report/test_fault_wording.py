@@ -20,7 +20,7 @@ from plasmatui.model.operation import NodePlan, Pace, Plan, RecoverOrder
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.repairs import DOWN
 from plasmatui.model.words import Health
-from plasmatui.nix.mirrors import DiskNames, parse_btrfs, parse_md, parse_zfs
+from plasmatui.nix.mirrors import DiskNames, parse_btrfs, parse_md
 from plasmatui.report.brief import brief_lines
 from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.glyphs import PLAIN
@@ -29,6 +29,7 @@ from plasmatui.report.operation_steps import basis_of
 from plasmatui.report.problems import problems
 from plasmatui.report.treatments import treatment_of
 from plasmatui.storage.disk_contents import Contents
+from plasmatui.storage.zfs import parse_zfs
 from tests.support.states import STOPPED, failure, node
 from tests.unit.report.test_next_steps import site, stuck
 
@@ -75,7 +76,7 @@ BTRFS = f"Total devices 2\n devid 1 size 9 path /dev/sda\n devid 2 size 0 path {
         (parse_md(MDSTAT, NAMES).faults, "sdb mirror fault", "sdb2 failed in md0"),
         (
             parse_zfs(" pool: tank\n\t  /dev/sdb1 FAULTED 0 0 0\n", NAMES).faults,
-            "sdb mirror fault",
+            "sdb fault",
             "/dev/sdb1 of the pool tank is FAULTED",
         ),
         (
@@ -99,7 +100,7 @@ def test_evidence_of_two_disks_says_which_has_which_serial_number():
 def test_missing_disk_keeps_its_serial_number_if_the_headline_names_another():
     reading, _ = parse_btrfs({"/": f"{BTRFS}[/dev/sda].read_io_errs 3\n"}, NAMES, {})
     text = text_of(state_with(reading.faults))
-    assert text.fact == "sda mirror fault"
+    assert text.fact == "sda errors"
     assert LINK in text.evidence[1]
 
 

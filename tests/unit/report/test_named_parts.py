@@ -12,6 +12,6 @@ def fault(id_, part):
 
 
 def test_parts_of_another_fault_are_not_named(monkeypatch):
-    monkeypatch.setattr(treatments, "_recipe_of", lambda *_: None)
+    monkeypatch.setattr(treatments, "recipe_of", lambda *_: None)
     faults = [fault("storage-missing", "/srv"), fault("disk-failing", "sdb"), fault("storage-missing", "/data")]
     assert treatments.by_finding(NodeState("n1"), faults).parts == ("/srv", "/data")

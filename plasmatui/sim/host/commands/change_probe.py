@@ -14,6 +14,7 @@ from plasmatui.sim.host.mounts import mountinfo, mounts
 from plasmatui.sim.host.node_files import mdstat
 from plasmatui.sim.host.shell import Call
 from plasmatui.sim.host.units import UnitState
+from plasmatui.sim.host.volumes import POOL_STATE_FILE, has_pool, pool_state
 
 NAME = "plasmatui-probe"
 _LAST_WORDS = b"; exit\n"
@@ -46,6 +47,8 @@ async def run(call: Call) -> int:
 def _sections(host: Host, skipped: re.Pattern[str], paths: list[str]) -> dict[str, list[str]]:
     update_backup_unit(host)
     files = {"/proc/self/mountinfo": mountinfo(host), "/proc/mdstat": mdstat(host) if host.disks else ""}
+    if has_pool(host):
+        files[POOL_STATE_FILE] = pool_state(host)
     units = (unit for unit in host.units.all() if unit.state in (UnitState.FAILED, UnitState.ACTIVATING))
     listed = [f"{unit.name} loaded {unit.state} {unit.substate} {unit.description}" for unit in units]
     asked = (mount for mount in mounts(host) if mount.target in paths)

@@ -25,6 +25,7 @@ from plasmatui.sim.host.commands import (
     node_command,
     smartctl,
     systemd,
+    volumes,
 )
 from plasmatui.sim.host.commands.arguments import UsageError
 from plasmatui.sim.host.host import Host
@@ -46,6 +47,7 @@ _TABLE: dict[str, Command] = {
     **nixos.COMMANDS,
     **install.COMMANDS,
     **hardware.COMMANDS,
+    **volumes.COMMANDS,
 }
 _BINARIES = ("/run/current-system/sw/bin", "/run/wrappers/bin", "/bin", "/usr/bin")
 _INSTALLED_ONLY = frozenset({"bootctl", "nixos-rebuild"})

@@ -1,0 +1,287 @@
+"""Read which ZFS pools are imported, what is wrong with them, and how much space they have.
+
+Formats: zpool-status(8), zpool-list(8) and zfs-list(8) of OpenZFS 2.1 to 2.3.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui.model.command import Completed
+from plasmatui.model.health import MIRROR_DEGRADED, STORAGE_MISSING
+from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
+from plasmatui.nix.mirrors import NOT_INSTALLED, STOPPED_LEVEL, DiskNames, disk_fault
+from plasmatui.remote.apart import output_of, why_failed
+from plasmatui.text import clean_line
+from plasmatui.units import first_few
+
+ZFS: Final = "zfs"
+
+STATUS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-xP")
+POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "list", "-H", "-o", "name,readonly")
+SPACE_ARGV: Final = ("env", "LC_ALL=C", "zfs", "list", "-Hp", "-d", "0", "-o", "name,used,avail")
+"""It opens only each pool's root dataset. `zpool list` would count parity and the reserve as free, and `df` leaves out
+snapshots, volumes and other datasets."""
+
+NO_MODULE: Final = re.compile(
+    rb"ZFS modules (?:are not|cannot be auto-) ?loaded|/dev/zfs and /proc/self/mounts are req"
+)
+
+_POOL: Final = re.compile(r"^ *pool: (\S+)$", re.MULTILINE)
+_POOL_NAME: Final = re.compile(r"[A-Za-z][\w.:-]*", re.ASCII)
+_FIELD: Final = re.compile(r"^ *(state|status|action|scan|errors): (.*(?:\n\t.*)*)", re.MULTILINE)
+_RESILVER: Final = re.compile(r"^ *scan: resilver (?:\(\S+\) )?in progress.*((?:\n\t.*)*)", re.MULTILINE)
+_PROGRESS: Final = re.compile(r"\b[\d.]{1,6}% done(?:, [\w :]{1,30} to go)?")
+_DATA_ERRORS: Final = re.compile(r"(\d+) data errors|Permanent errors")
+_SECTION: Final = re.compile(r"\t(logs|cache|spares|special|dedup)\s*")
+_VDEV: Final = re.compile(r"\t( *)(\S+) +([A-Z]+)\b(?: +(\d\S*) +(\d\S*) +(\d\S*))?(?: +was (\S+))?")
+_GROUP: Final = re.compile(r"(?:NAME|mirror|raidz\d|draid\S*|spare|replacing)(?:-\d+)?")
+_LEVELS: Final = {"ONLINE": 1, "DEGRADED": 2, "OFFLINE": 3, "FAULTED": 3, "UNAVAIL": 3, "REMOVED": 3}
+_READ_ONLY: Final = re.compile(r"^([\w.: -]{1,255})\t(\S+)$", re.MULTILINE | re.ASCII)
+_SPACE: Final = re.compile(r"^([\w.: -]{1,255})\t(\d{1,20})\t(\d{1,20})$", re.MULTILINE | re.ASCII)
+
+
+@dataclass(frozen=True)
+class _Vdev:
+    """A row of a pool's configuration.
+
+    Attributes:
+        errors: its read, write and checksum errors. Empty for a spare. Large counts are short, such as 1.20K.
+        section: such as "logs" or "cache", and "" for the disks that hold the data.
+        parent: the name of the row that it is a member of.
+    """
+
+    name: str
+    state: str
+    errors: tuple[str, ...]
+    former_path: str
+    section: str
+    parent: str
+    children: list[_Vdev] = field(default_factory=list)
+
+    @property
+    def path(self) -> str:
+        return self.former_path or self.name
+
+    @property
+    def has_fault(self) -> bool:
+        return self.state != "ONLINE" or any(count != "0" for count in self.errors)
+
+
+@dataclass(frozen=True)
+class _Pool:
+    """A pool in the output of `zpool status`. `resilver`: its progress in words, "" if none runs."""
+
+    name: str
+    fields: Mapping[str, str]
+    resilver: str
+    disks: tuple[_Vdev, ...]
+
+    @property
+    def state(self) -> str:
+        return self.fields.get("state", "")
+
+    def status(self, state: ArrayState, role: ArrayRole = ArrayRole.ZFS_POOL) -> ArrayStatus:
+        quoted = (f"{self.name} {key}: {self.fields[key]}" for key in ("status", "action") if key in self.fields)
+        return ArrayStatus(self.name, state, role, tuple(clean_line(line, 400) for line in quoted))
+
+
+def _parse_vdevs(output: str) -> list[_Vdev]:
+    vdevs = []
+    section = ""
+    ancestors: list[tuple[int, _Vdev]] = []
+    for line in output.splitlines():
+        if heading := _SECTION.fullmatch(line):
+            section = heading[1]
+            ancestors = []
+        elif row := _VDEV.match(line):
+            indent, name, state, *errors, former_path = row.groups("")
+            while ancestors and ancestors[-1][0] >= len(indent):
+                ancestors.pop()
+            parent = ancestors[-1][1].name if ancestors else ""
+            vdev = _Vdev(name, state, tuple(filter(None, errors)), former_path, section, parent)
+            if ancestors:
+                ancestors[-1][1].children.append(vdev)
+            ancestors.append((len(indent), vdev))
+            vdevs.append(vdev)
+    return vdevs
+
+
+def _parse_status(output: str) -> Iterator[_Pool]:
+    _, *pieces = _POOL.split(output)
+    for name, text in zip(pieces[::2], pieces[1::2], strict=True):
+        fields = {key: " ".join(value.split()) for key, value in _FIELD.findall(text)}
+        resilver = ""
+        if scan := _RESILVER.search(text):
+            progress = _PROGRESS.search(scan[1])
+            resilver = f"resilvering, {progress[0]}" if progress else "resilvering"
+        rows = (each for each in _parse_vdevs(text) if each.state in _LEVELS)
+        disks = tuple(each for each in rows if each.name != name and not _GROUP.fullmatch(each.name))
+        yield _Pool(clean_line(name, 80), fields, resilver, disks)
+
+
+def parse_zfs(
+    output: str, names: DiskNames, system_pools: Collection[str] = (), failed_before: Collection[str] = ()
+) -> Reading:
+    """Read the output of `STATUS_ARGV`, which lists only the pools that have a fault or are resilvering.
+
+    Args:
+        system_pools: those that the node boots from.
+        failed_before: the names of the disks that were out of their pool at the last reading.
+    """
+    if not output.strip():
+        return Reading(ZFS, problem="zpool printed nothing")
+    faults: list[PartFault] = []
+    unknown: set[str] = set()
+    for pool in _parse_status(output):
+        role = ArrayRole.SYSTEM_MIRROR if pool.name in system_pools else ArrayRole.ZFS_POOL
+        of_parts = [*_disk_faults(pool, names, role, failed_before), *_data_faults(pool)]
+        if pool.state == "SUSPENDED":  # its errors are effects of that, and earlier ones are not over
+            faults.append(_suspended(pool, names))
+            unknown.update(fault.part.name for fault in of_parts)
+            continue
+        if pool.state in ("FAULTED", "UNAVAIL"):
+            part = Part(pool.name, PartKind.ARRAY, STOPPED_LEVEL, array=pool.status(ArrayState.STOPPED))
+            faults.append(PartFault(MIRROR_DEGRADED, part, f"the pool {pool.name} is {pool.state}"))
+        faults += of_parts
+    return Reading(ZFS, tuple(faults), unknown=frozenset(unknown), only_faults="no pools available" not in output)
+
+
+def _suspended(pool: _Pool, names: DiskNames) -> PartFault:
+    paths = [disk.path for disk in pool.disks if disk.has_fault]
+    text = f"the pool {pool.name} is SUSPENDED"
+    if paths:
+        text += f" after errors of {first_few([names.describe(path) for path in paths])}"
+    part = Part(pool.name, PartKind.ARRAY, STOPPED_LEVEL, array=pool.status(ArrayState.SUSPENDED))
+    return PartFault(STORAGE_MISSING, part, clean_line(text, 400))
+
+
+def _data_faults(pool: _Pool) -> Iterator[PartFault]:
+    found = _DATA_ERRORS.match(pool.fields.get("errors", ""))
+    if found is None:
+        return
+    errors = "1 data error" if found[1] == "1" else found[0].lower()
+    part = Part(f"{pool.name} data", PartKind.ARRAY, label=pool.name, array=pool.status(ArrayState.DATA_DAMAGED))
+    yield PartFault(MIRROR_DEGRADED, part, clean_line(f"the pool {pool.name} has {errors}", 400))
+
+
+def _disk_faults(pool: _Pool, names: DiskNames, role: ArrayRole, failed_before: Collection[str]) -> Iterator[PartFault]:
+    for disk in pool.disks:
+        part = names.part(disk.path, disk.path, group=pool.name, level=_LEVELS[disk.state])
+        # Only the disks with the system's data have boot partitions.
+        own_role = ArrayRole.ZFS_POOL if disk.section else role
+        if disk.state != "ONLINE":
+            state = _state_without(disk, pool)
+            problem = f"is {disk.state}"
+            if disk.former_path:
+                problem += f"; zpool knows it as {disk.name}"
+            if state is ArrayState.REBUILDING:
+                problem += f"; its replacement is {pool.resilver}"
+            if state is ArrayState.SPARE_IN_USE:
+                problem += "; a spare has taken over"
+                if own_role is ArrayRole.SYSTEM_MIRROR:  # the spare cannot boot
+                    state = ArrayState.DEGRADED
+            status = pool.status(state, own_role)
+        elif pool.resilver and part.name in failed_before:
+            problem = f"is back and {pool.resilver}"
+            status = pool.status(ArrayState.REBUILDING)
+        elif disk.has_fault:
+            problem = "had errors ({} read, {} write, {} checksum)".format(*disk.errors)
+            status = pool.status(ArrayState.DISK_ERRORS)
+        else:
+            continue
+        yield disk_fault(replace(part, array=status), disk.path, names, f"of the pool {pool.name} {problem}")
+
+
+def _state_without(disk: _Vdev, pool: _Pool) -> ArrayState:
+    """Return what it means for a pool that this disk is not online."""
+    if disk.section in ("cache", "spares"):
+        return ArrayState.AUXILIARY_LOST
+    siblings = (each for each in pool.disks if each.parent == disk.parent)
+    has_substitute = disk.parent.startswith(("replacing-", "spare-")) and any(
+        each.state == "ONLINE" for each in siblings
+    )
+    if has_substitute and pool.resilver:
+        return ArrayState.REBUILDING
+    if has_substitute and disk.parent.startswith("spare-"):
+        return ArrayState.SPARE_IN_USE
+    return ArrayState.DEGRADED
+
+
+def pool_survives(output: str, device: str) -> bool | None:
+    """Whether a pool keeps its data without a device such as `sdb1`. None if `zpool status -LP` does not list it."""
+    for group in _parse_vdevs(output):
+        # A spare has no counters, and holds no data.
+        if not any(each.name == f"/dev/{device}" and each.errors for each in group.children):
+            continue
+        others = [each.state for each in group.children if each.name != f"/dev/{device}"]
+        if group.name.startswith(("mirror-", "replacing-", "spare-")):
+            return "ONLINE" in others
+        parity = re.match(r"(?:raidz|draid)(\d)", group.name)
+        return parity is not None and sum(state != "ONLINE" for state in others) < int(parity[1])
+    return None
+
+
+def is_absent(done: Completed | None) -> bool:
+    """Whether the result of a ZFS command shows that the node has no ZFS, or is a container on its host's pool."""
+    return done is not None and (done.status == NOT_INSTALLED or NO_MODULE.search(done.err) is not None)
+
+
+def parse_pools(done: Completed | None) -> frozenset[str] | None:
+    """Return the imported pools from the result of `POOLS_ARGV`, or None if it does not tell."""
+    if is_absent(done):
+        return frozenset()
+    if done is None or done.status != 0:
+        return None
+    names = [line.partition("\t")[0] for line in output_of(done).splitlines() if line != "no pools available"]
+    if not all(map(_POOL_NAME.fullmatch, names)):
+        return None
+    return frozenset(name[:80] for name in names)
+
+
+@dataclass(frozen=True)
+class PoolSpace:
+    """The bytes that a pool offers to its datasets, and those that are left."""
+
+    size: int
+    free: int
+
+
+@dataclass(frozen=True)
+class PoolSpaces:
+    """The space of a node's pools.
+
+    Attributes:
+        writable: by name. Nothing can fill a pool that is imported read-only, so it is left out.
+        unknown: the pools that have not told their space. problem: why not, unless they are suspended.
+    """
+
+    writable: Mapping[str, PoolSpace] = field(default_factory=dict)
+    unknown: frozenset[str] = frozenset()
+    problem: str = ""
+
+
+def parse_spaces(
+    space: Completed | None, pools: Completed | None, in_use: Collection[str], stopped: Collection[str] = ()
+) -> PoolSpaces:
+    """Read the results of `SPACE_ARGV` and `POOLS_ARGV`.
+
+    Args:
+        in_use: the pools of the mount table. stopped: those that take no commands, which is a fault of its own.
+    """
+    if is_absent(space) or (space is not None and b"Permission denied" in space.err):
+        return PoolSpaces()  # its datasets are then judged like any other file system
+    if pools is None or pools.status != 0:  # any of them may be read-only
+        return PoolSpaces(unknown=frozenset(in_use), problem=why_failed("zpool list", pools) if in_use else "")
+    wanted = frozenset(name for name, read_only in _READ_ONLY.findall(output_of(pools)) if read_only != "on")
+    listed = {
+        name: PoolSpace(int(used) + int(free), int(free)) for name, used, free in _SPACE.findall(output_of(space))
+    }
+    unknown = wanted.difference(listed)
+    problem = why_failed("zfs list", space) if unknown.difference(stopped) else ""
+    return PoolSpaces({name: listed[name] for name in sorted(wanted - unknown)}, unknown, problem)
