@@ -220,6 +220,8 @@ def _kind_of(part: Part) -> str:
 
 
 def _title(part: Part) -> str:
+    if part.array is not None and part.kind is PartKind.DISK and not fits_on_tile(part):  # the evidence has its path
+        return f"disk of {part.array.name}"
     kind = _kind_of(part)
     if kind in part.short_name.lower():
         return part.short_name

@@ -6,8 +6,9 @@ Formats: zpool-status(8), zpool-list(8) and zfs-list(8) of OpenZFS 2.1 to 2.3.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Final
 
 from msgspec.structs import replace
@@ -32,7 +33,7 @@ NO_MODULE: Final = re.compile(
     rb"ZFS modules (?:are not|cannot be auto-) ?loaded|/dev/zfs and /proc/self/mounts are req"
 )
 
-_POOL: Final = re.compile(r"^ *pool: (\S+)$", re.MULTILINE)
+_POOL: Final = re.compile(r"^ *pool: (\S.*)$", re.MULTILINE)
 _POOL_NAME: Final = re.compile(r"[A-Za-z][\w.:-]*", re.ASCII)
 _FIELD: Final = re.compile(r"^ *(state|status|action|scan|errors): (.*(?:\n\t.*)*)", re.MULTILINE)
 _RESILVER: Final = re.compile(r"^ *scan: resilver (?:\(\S+\) )?in progress.*((?:\n\t.*)*)", re.MULTILINE)
@@ -53,7 +54,6 @@ class _Vdev:
     Attributes:
         errors: its read, write and checksum errors. Empty for a spare. Large counts are short, such as 1.20K.
         section: such as "logs" or "cache", and "" for the disks that hold the data.
-        parent: the name of the row that it is a member of.
     """
 
     name: str
@@ -61,7 +61,6 @@ class _Vdev:
     errors: tuple[str, ...]
     former_path: str
     section: str
-    parent: str
     children: list[_Vdev] = field(default_factory=list)
 
     @property
@@ -75,20 +74,31 @@ class _Vdev:
 
 @dataclass(frozen=True)
 class _Pool:
-    """A pool in the output of `zpool status`. `resilver`: its progress in words, "" if none runs."""
+    """A pool in the output of `zpool status`.
+
+    Attributes:
+        resilver: its progress in words, "" if none runs.
+        replaced, spared: the names of the disks beside which a replacement, or a spare, is online.
+    """
 
     name: str
     fields: Mapping[str, str]
     resilver: str
     disks: tuple[_Vdev, ...]
+    replaced: frozenset[str]
+    spared: frozenset[str]
 
     @property
     def state(self) -> str:
         return self.fields.get("state", "")
 
+    @cached_property
+    def _quoted(self) -> tuple[str, ...]:
+        keys = (key for key in ("status", "action") if key in self.fields)
+        return tuple(clean_line(f"{self.name} {key}: {self.fields[key]}", 400) for key in keys)
+
     def status(self, state: ArrayState, role: ArrayRole = ArrayRole.ZFS_POOL) -> ArrayStatus:
-        quoted = (f"{self.name} {key}: {self.fields[key]}" for key in ("status", "action") if key in self.fields)
-        return ArrayStatus(self.name, state, role, tuple(clean_line(line, 400) for line in quoted))
+        return ArrayStatus(self.name, state, role, self._quoted)
 
 
 def _parse_vdevs(output: str) -> list[_Vdev]:
@@ -103,8 +113,7 @@ def _parse_vdevs(output: str) -> list[_Vdev]:
             indent, name, state, *errors, former_path = row.groups("")
             while ancestors and ancestors[-1][0] >= len(indent):
                 ancestors.pop()
-            parent = ancestors[-1][1].name if ancestors else ""
-            vdev = _Vdev(name, state, tuple(filter(None, errors)), former_path, section, parent)
+            vdev = _Vdev(name, state, tuple(filter(None, errors)), former_path, section)
             if ancestors:
                 ancestors[-1][1].children.append(vdev)
             ancestors.append((len(indent), vdev))
@@ -120,9 +129,19 @@ def _parse_status(output: str) -> Iterator[_Pool]:
         if scan := _RESILVER.search(text):
             progress = _PROGRESS.search(scan[1])
             resilver = f"resilvering, {progress[0]}" if progress else "resilvering"
-        rows = (each for each in _parse_vdevs(text) if each.state in _LEVELS)
+        vdevs = _parse_vdevs(text)
+        rows = (each for each in vdevs if each.state in _LEVELS)
         disks = tuple(each for each in rows if each.name != name and not _GROUP.fullmatch(each.name))
-        yield _Pool(clean_line(name, 80), fields, resilver, disks)
+        replaced = _members_with_substitute(vdevs, "replacing-")
+        spared = _members_with_substitute(vdevs, "spare-")
+        yield _Pool(clean_line(name, 80), fields, resilver, disks, replaced, spared)
+
+
+def _members_with_substitute(vdevs: Iterable[_Vdev], prefix: str) -> frozenset[str]:
+    """Return the members of those groups with this prefix in which a disk is online."""
+    groups = (each.children for each in vdevs if each.name.startswith(prefix))
+    working = (members for members in groups if any(each.state == "ONLINE" for each in members))
+    return frozenset(each.name for members in working for each in members)
 
 
 def parse_zfs(
@@ -202,13 +221,9 @@ def _state_without(disk: _Vdev, pool: _Pool) -> ArrayState:
     """Return what it means for a pool that this disk is not online."""
     if disk.section in ("cache", "spares"):
         return ArrayState.AUXILIARY_LOST
-    siblings = (each for each in pool.disks if each.parent == disk.parent)
-    has_substitute = disk.parent.startswith(("replacing-", "spare-")) and any(
-        each.state == "ONLINE" for each in siblings
-    )
-    if has_substitute and pool.resilver:
+    if pool.resilver and (disk.name in pool.replaced or disk.name in pool.spared):
         return ArrayState.REBUILDING
-    if has_substitute and disk.parent.startswith("spare-"):
+    if disk.name in pool.spared:
         return ArrayState.SPARE_IN_USE
     return ArrayState.DEGRADED
 

@@ -12,12 +12,14 @@ from plasmatui.model.judgement import judge
 from plasmatui.model.step import Effect
 from plasmatui.nix import mirrors
 from plasmatui.report.advice import step_text
+from plasmatui.report.faults import headlines
+from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.next_steps import Situation
 from plasmatui.storage import lvm, zfs
 from tests.engine import test_on_call
 from tests.engine.test_missing_storage import datasets, findings
 from tests.engine.test_on_call import ROUND
-from tests.support.recorded_storage import play
+from tests.support.recorded_storage import play, recorded
 
 pytestmark = pytest.mark.simulated_time
 site, machine = test_on_call.site, test_on_call.machine
@@ -270,3 +272,27 @@ async def test_lvm_fault_lasts_while_the_disks_cannot_be_listed(site, machine):
     found = await break_storage(site, machine, "lvm-leg-lost")
     machine.hanging = {"find"}
     assert await findings(site) == found
+
+
+async def test_long_name_of_a_disk_is_shown_once(site, machine):
+    await break_storage(site, machine, "pulled")
+    state = state_of(site)
+    (headline,) = headlines(PLAIN, state, judge(state).faults, time.time())
+    assert "disk of rpool" in str(headline)
+    assert step_text(step_of(site)).startswith("n001: disk fault, serial number SYS0001 (/dev/disk/")
+    assert step_text(step_of(site)).count("SYS0001-part3") == 1
+
+
+async def test_step_is_that_of_the_worst_of_two_pools(site, machine):
+    await break_storage(site, machine, "checksum")
+    machine.pools += recorded("offline", "zpool status").replace("SYS0001", "ZZZ0001")
+    await findings(site)
+    assert step_of(site).recipe.heading == MIRROR
+
+
+async def test_spare_in_the_system_mirror_does_not_replace_a_bootable_disk(site, machine):
+    await break_storage(site, machine, "spare-in-use", (r"(pool: |\t)tank(\n| )", r"\1rpool\2"))
+    assert step_of(site).recipe.heading == MIRROR
+    play(machine, "cache-spare-lost", (r"(pool: |\t)tank(\n| )", r"\1rpool\2"))
+    await findings(site)
+    assert step_of(site).recipe.heading == POOL

@@ -62,7 +62,7 @@ def _print(lines: list[str]) -> None:
     for line in lines[:MOST_SHOWN]:
         note(f"Next: {clean(line)}")
     if len(lines) > MOST_SHOWN:
-        note(f"There are {len(lines) - MOST_SHOWN} more steps. `plasmatui nodes --json` lists all.")
+        note(f"{MOST_SHOWN} of {len(lines)} steps are shown. `plasmatui nodes --json` lists all.")
 
 
 def remedy_with_step(situation: Situation, node: str, finding: Finding) -> str:

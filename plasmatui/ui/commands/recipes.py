@@ -9,7 +9,7 @@ from plasmatui.model.findingkind import Recipe
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.next_step import ByHand
 from plasmatui.report.fault_text import below_fault, fault_text
-from plasmatui.report.faults import faults_to_show
+from plasmatui.report.faults import faults_to_show, fits_on_tile
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.treatments import recipe_of
 from plasmatui.ui.context import Context
@@ -33,7 +33,9 @@ def place_of(context: Context, recipe: Recipe, node: str, step: ByHand | None = 
         shown.add(kind.id)
         text = fault_text(state, (fault,), context.clock())
         part = fault.part
-        fact = f"{part.short_name}, serial number {part.serial}" if part is not None and part.serial else text.fact
+        fact = text.fact
+        if part is not None and part.serial and (part.array is None or fits_on_tile(part)):
+            fact = f"{part.short_name}, serial number {part.serial}"
         facts.append(text_line((f"{node}: {fact}", "bold")))
         facts += (text_line((f"   {line}", "role-warning"), hang=5) for line in text.details)
         if text.fix and (text.cause or not is_in_manual):
