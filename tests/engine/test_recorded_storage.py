@@ -126,7 +126,7 @@ def unmounted(path):
     ("name", "replacements", "path"),
     [
         ("pulled", [unmounted("/srv/db")], "/srv/db"),
-        ("pulled", [unmounted("/boot")], "/boot"),  # no boot partition is left
+        ("pulled", [unmounted("/boot")], "/boot-1"),  # no boot partition is left
         ("offline", [unmounted("/boot")], "/boot"),  # it is on the disk that works
         ("pulled", [(r"(?s)  pool: rpool.*", "all pools are healthy\n")], "/boot-1"),
         ("pulled", [(r"pool: rpool|\trpool ", lambda found: found[0].replace("rpool", "tank"))], "/boot-1"),
