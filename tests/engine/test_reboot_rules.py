@@ -42,7 +42,6 @@ def work(monkeypatch):
     answer(monkeypatch, run_command, read_command_blockers=(), free_unit=None)
     made = StepWork()
     made.hazards = AsyncMock(ignores_busy_node=False)
-    made.overrides_busy = False
     made.turns.before.return_value = ()
     made.site.hosts().system().check_sudo = AsyncMock()
     return made
@@ -211,12 +210,11 @@ async def test_person_decides_about_a_late_or_lost_command(work, monkeypatch, re
     assert ("writing" in work.lines) is (RUNS in readings)
 
 
-@pytest.mark.parametrize(("reading", "is_skipped"), [(CHILD, True), (RUNS, False), (FAILED_WITH_CHILD, False)])
-async def test_override_skips_only_the_children_of_a_successful_command(work, monkeypatch, reading, is_skipped):
-    answer(monkeypatch, NodeCommand, read=[reading, reading, ENDED])
-    work.overrides_busy = True
+async def test_override_does_not_skip_the_children_of_its_own_command(work, monkeypatch):
+    answer(monkeypatch, NodeCommand, read=[CHILD, CHILD, CHILD, ENDED])
+    work.hazards.ignores_busy_node = True
     await run_command.run_command(work, RUN)
-    assert NodeCommand.release.called is is_skipped
+    assert (NodeCommand.read.call_count, NodeCommand.release.called) == (4, False)
 
 
 @pytest.mark.parametrize("is_accepted", [True, False])

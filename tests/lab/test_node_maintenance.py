@@ -84,7 +84,7 @@ def test_command_has_ended_when_its_children_have(container):
     assert container.order(*REBOOT, "rm /run/alive; until test -e /run/alive; do sleep 1; done") == 0
 
 
-def test_override_skips_leftover_processes_but_never_the_command(container):
+def test_override_skips_earlier_processes_but_never_a_command_or_its_children(container):
     boot, override = container.boot_id(), ("--override", "busy")
     command = "until test -e /run/go; do sleep 0.2; done; setsid sleep 900 & echo $! >/run/child"
     assert container.order(*REBOOT, command, "--run-timeout", "5") == 1
@@ -92,10 +92,9 @@ def test_override_skips_leftover_processes_but_never_the_command(container):
     container.ssh("touch /run/go; until grep -q 0 /run/plasmatui-run-*/status; do sleep 0.2; done")
     child = container.ssh("cat /run/child")
 
-    assert container.order(*REBOOT, "sleep 900 &", *override) == 0
+    assert container.order(*REBOOT, "sleep 900 &", "--run-timeout", "5", *override) == 1
     assert (container.succeeds(f"kill -0 {child}"), container.boot_id()) == (True, boot)
 
-    assert container.order(*REBOOT, "sleep 900 &", "--run-timeout", "5") == 1
     assert container.order("reboot", "--settle", "10", *override) == 0
     assert "left processes running: sleep (PID" in " ".join(container.output.split())
     assert container.boot_id() != boot

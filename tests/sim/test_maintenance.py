@@ -354,7 +354,7 @@ def test_children_are_named_and_waited_for_until_a_person_says_otherwise(rack):
     assert (operator.ended(number).state, rebooted(rack)) == (DONE, ["node04", "node05"])
 
 
-def test_leftover_processes_make_a_node_busy_and_the_override_skips_them(rack):
+def test_leftover_processes_make_a_node_busy_and_only_a_later_override_skips_them(rack):
     reboot, daemon = ("reboot", "node04", "-y", "--soak", "1"), f"{COUNT}; sleep 900000 &"
     assert rack.cli(*reboot, "--run", daemon, "--run-timeout", "10").code == 1
     step = json.loads(rack.cli("nodes", "--json").out)["nodes"]["node04"]["next_step"]
@@ -368,8 +368,11 @@ def test_leftover_processes_make_a_node_busy_and_the_override_skips_them(rack):
     operator.ended(number)
     assert rebooted(rack) == []
 
-    assert rack.cli(*reboot, "--run", daemon, "--override", "busy").code == 0
-    assert (rebooted(rack), runs(rack, "node04"), failed_operations(rack)) == (["node04"], 2, [])
+    assert rack.cli(*reboot, "--run", daemon, "--run-timeout", "10", "--override", "busy").code == 1
+    assert (rebooted(rack), runs(rack, "node04")) == ([], 2)
+
+    assert rack.cli(*reboot, "--override", "busy").code == 0
+    assert (rebooted(rack), failed_operations(rack)) == (["node04"], [])
 
 
 @pytest.mark.many

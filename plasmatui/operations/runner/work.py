@@ -21,7 +21,6 @@ from plasmatui.base import sent
 from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
-from plasmatui.model.hazards import HazardKind
 from plasmatui.model.operation import Basis, NodeRecord, Step, StepRecord
 from plasmatui.model.phases import Phases
 from plasmatui.model.step import Effect, Phase, record_of
@@ -422,11 +421,6 @@ class NodeWork:
     def overridden(self) -> bool:
         """Whether a person overrode the guard by typing the cluster's name."""
         return self._context.override
-
-    @property
-    def overrides_busy(self) -> bool:
-        """Whether the operation has `--override busy`, as opposed to an answer that accepted some earlier work."""
-        return HazardKind.BUSY in self._context.overridden
 
     async def judge(self) -> None:
         """Ask the guard again about a node that is already disturbed: other members may have failed since.

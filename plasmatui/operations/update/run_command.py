@@ -147,8 +147,6 @@ class _Follower:
                     await self._hold("The operation was cancelled, and a command is never interrupted.")
                 elif reading.state is State.ENDED:
                     break
-                elif reading.children and reading.status == 0 and work.overrides_busy:
-                    self._is_released = True
                 elif time.monotonic() >= self._deadline:
                     await self._hold(f"The time limit of {units.duration(self._timeout)} has passed.")
                 poll.interval = INTERVAL if reading.output.lines else min(MAX_INTERVAL, INTERVAL + poll.elapsed / 10)
