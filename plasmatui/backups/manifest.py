@@ -22,6 +22,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from plasmatui.base.files import sync_directory, write_atomic
+from plasmatui.decoding import prepare_decoding
 from plasmatui.paths import is_there
 from plasmatui.text import clean_line, clean_text
 
@@ -134,6 +135,9 @@ class Head(msgspec.Struct, frozen=True):
     live: bool
     secrets: bool
     version: int = VERSION
+
+
+prepare_decoding(Part, NodeManifest, Head)
 
 
 class Backup(msgspec.Struct, frozen=True):

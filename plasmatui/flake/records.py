@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
+from plasmatui.decoding import prepare_decoding
 
 RECORD: Final = "generated.json"
 
@@ -47,6 +48,9 @@ class Record(msgspec.Struct, omit_defaults=True):
     yields: bool = False
     smartctl: bool = False
     management_hosts: tuple[IPv4Address, ...] = ()
+
+
+prepare_decoding(Record)
 
 
 def read_record(folder: Path, *, strict: bool = False) -> Record:

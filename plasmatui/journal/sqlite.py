@@ -39,6 +39,8 @@ from plasmatui.model.rows import summarized
 
 T = TypeVar("T")
 
+_EVENT_DECODER = msgspec.msgpack.Decoder(Event)
+
 MAX_PENDING = 20_000
 """Most unwritten rows in memory while the file cannot be written."""
 
@@ -503,6 +505,6 @@ def _newest(kept: tuple[T, ...], waiting: list[T], limit: int, number: Callable[
 def _event_line(row: tuple[Any, ...]) -> EventLine:
     line = EventLine(*row[:6])
     with contextlib.suppress(msgspec.DecodeError, ValueError, TypeError):  # the text of a damaged event is still shown
-        if line.kind == "operation" and msgspec.msgpack.decode(row[6], type=Event).failed:
+        if line.kind == "operation" and _EVENT_DECODER.decode(row[6]).failed:
             return msgspec.structs.replace(line, failed=True)
     return line

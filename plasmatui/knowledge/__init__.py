@@ -24,6 +24,8 @@ from typing import Any, Literal
 import msgspec
 import yaml
 
+from plasmatui.decoding import prepare_decoding
+
 ROOT = Path(__file__).parent
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _PART = re.compile(r"\$\{([A-Z_]+)\}")
@@ -45,6 +47,9 @@ class LogFormat(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     zone: bool = False
     quiet: bool = False
     title: str = ""
+
+
+prepare_decoding(LogFormat)
 
 
 def read(folder: str) -> dict[str, Any]:

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from plasmatui import knowledge
+from plasmatui.decoding import prepare_decoding
 from plasmatui.knowledge.words import Patterns, compiled
 
 FATAL, ERROR, ODD = 3, 2, 1
@@ -90,6 +91,9 @@ class Kind(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     remedy: str
     example: str
     reason: bool = True
+
+
+prepare_decoding(Kind)
 
 
 class Candidate(NamedTuple):

@@ -6,6 +6,7 @@ from typing import Literal
 import msgspec
 
 from plasmatui import knowledge
+from plasmatui.decoding import prepare_decoding
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Severity
@@ -90,6 +91,9 @@ class Section(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     title: str
     about: str
     findings: tuple[Entry, ...]
+
+
+prepare_decoding(Section)
 
 
 @cache

@@ -12,9 +12,13 @@ from typing import Any
 import msgspec
 
 from plasmatui import knowledge
+from plasmatui.decoding import prepare_decoding
 from plasmatui.nix.rules.rule import Rule
 
 _PATTERNS = ("match", "near", "follow", "roots")
+
+
+prepare_decoding(Rule)
 
 
 @cache

@@ -28,6 +28,7 @@ import msgspec
 from plasmatui.base import sent
 from plasmatui.base.files import write_atomic
 from plasmatui.base.pidfd import open_process
+from plasmatui.decoding import prepare_decoding
 from plasmatui.model.command import CommandError
 from plasmatui.nix.jobscope import scope_commands
 from plasmatui.nix.jobstarter import Starter, StarterGoneError
@@ -88,6 +89,9 @@ class Ending(msgspec.Struct, frozen=True):
     uncertain: bool = False
     ended: float = 0.0
     terminated: bool = False
+
+
+prepare_decoding(Card, Ending)
 
 
 class Chunk(msgspec.Struct, frozen=True):

@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.decoding import prepare_decoding
 from plasmatui.model.system import InputChange, LockedFlake, Pin
 from plasmatui.nix.flake import decode
 from plasmatui.text import clean_line
@@ -35,6 +36,9 @@ class _Lock(msgspec.Struct):
 
 class _Metadata(msgspec.Struct):
     locks: msgspec.Raw = msgspec.Raw()
+
+
+prepare_decoding(_Lock, _Metadata)
 
 
 def stored(flake: LockedFlake) -> Path:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import msgspec
 
+from plasmatui.decoding import prepare_decoding
 from plasmatui.paths import EnginePaths
 
 
@@ -38,6 +39,9 @@ class Holder(msgspec.Struct, frozen=True):
     def __str__(self) -> str:
         process = f"process {self.pid}" if self.pid else "unknown process"
         return process if self.here else f"{process} on host {self.host}"
+
+
+prepare_decoding(Holder)
 
 
 def boot_id() -> str:

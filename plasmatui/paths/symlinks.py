@@ -19,6 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui.base.files import write_atomic
+from plasmatui.decoding import prepare_decoding
 
 SUFFIX: Final = ".links"
 
@@ -58,6 +59,9 @@ class Linked(msgspec.Struct, frozen=True):
     identity: Identity | None
     targets: tuple[str, ...]
     links: dict[str, str]
+
+
+prepare_decoding(Linked)
 
 
 def follow(link: Path, target: Path, key: str, state: Path, shared: Path) -> Linked:

@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
+from plasmatui.decoding import prepare_decoding
 from plasmatui.model.exchange import Exchange
 
 TRACE_FILE: Final = "trace.jsonl"
@@ -19,6 +20,9 @@ MAX_FILE: Final = 2_000_000
 
 MAX_OPERATION: Final = 32_000_000
 """Bytes that are read of an operation that has failed on many nodes."""
+
+
+prepare_decoding(Exchange)
 
 
 def step_file(operations: Path, number: int, node: str) -> Path:

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from plasmatui.base import process
 from plasmatui.base.files import write_atomic
+from plasmatui.decoding import prepare_decoding
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.paths import EnginePaths
 from plasmatui.report.message import MAX_EVIDENCE, message
@@ -27,6 +28,9 @@ class _Hook(msgspec.Struct, frozen=True):
     command: tuple[str, ...]
     timeout: float
     told: bool = False
+
+
+prepare_decoding(_Hook)
 
 
 class LastHook:

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from plasmatui.decoding import prepare_decoding
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.system import Mark
 from plasmatui.nix.history import Entry, entry_of
@@ -63,6 +64,9 @@ class KnownMarks(msgspec.Struct, frozen=True):
 
     def without_attempts(self) -> KnownMarks:
         return replace(self, tried=frozenset(), unbootable=frozenset())
+
+
+prepare_decoding(KnownMarks)
 
 
 def known_marks(node: str, memory: Memory) -> KnownMarks:

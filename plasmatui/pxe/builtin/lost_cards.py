@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
+from plasmatui.decoding import prepare_decoding
 from plasmatui.inventory.nodesets import fold
 from plasmatui.pxe.builtin.status import Fault
 from plasmatui.pxe.render.site import Machine, Site
@@ -21,6 +22,9 @@ _FILE: Final = "cards.json"
 class _Card(msgspec.Struct, frozen=True):
     mac: str
     address: str = ""
+
+
+prepare_decoding(_Card)
 
 
 class LostCards:

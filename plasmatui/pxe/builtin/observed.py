@@ -14,6 +14,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
+from plasmatui.decoding import prepare_decoding
 from plasmatui.inventory.inventory import Inventory, Pxe
 from plasmatui.inventory.machines import BootWay
 from plasmatui.model.node import Node
@@ -34,6 +35,9 @@ class Sighting(msgspec.Struct, frozen=True):
     address: str
     written: str
     since: float = 0.0
+
+
+prepare_decoding(Sighting)
 
 
 def sightings_file(pxe: Pxe) -> Path:

@@ -14,6 +14,7 @@ import msgspec
 
 from plasmatui import __version__
 from plasmatui.base.files import write_atomic
+from plasmatui.decoding import prepare_decoding
 from plasmatui.inventory.inventory import BUILTIN, Pxe
 
 _STATUS: Final = "status.json"
@@ -104,6 +105,9 @@ class Status(msgspec.Struct, frozen=True):
         if self.mode is Mode.DHCP:
             return f"DHCP for the inventory's nodes; new ones get an address of {'-'.join(self.pool)}"
         return f"proxyDHCP for the inventory's nodes; addresses come from {', '.join(self.routers) or 'another server'}"
+
+
+prepare_decoding(Status)
 
 
 def read_status(pxe: Pxe) -> Status:

@@ -21,6 +21,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from plasmatui.decoding import prepare_decoding
 from plasmatui.pxe.images.boot_files import CHUNK, Tick
 from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
 from plasmatui.pxe.render.site import IMAGES
@@ -102,6 +103,9 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     def boot_size(self) -> int:
         """Bytes that a machine downloads: kernel and initrd."""
         return sum(self.files[name].size for name in (KERNEL, INITRD) if name in self.files)
+
+
+prepare_decoding(BuildRecord, Manifest)
 
 
 class Activation(msgspec.Struct, frozen=True):

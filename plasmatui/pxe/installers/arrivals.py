@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
+from plasmatui.decoding import prepare_decoding
 
 MAX_ARRIVALS: Final = 256
 """The oldest ones are dropped, since anybody in the network can add more."""
@@ -38,6 +39,9 @@ class Arrival(msgspec.Struct, frozen=True):
     def waits(self) -> bool:
         """Whether the machine may still be waiting for its script."""
         return time.time() - self.at < HOLD * 1.5
+
+
+prepare_decoding(Arrival)
 
 
 @dataclass(frozen=True)

@@ -20,6 +20,7 @@ from pathlib import Path
 import msgspec
 
 from plasmatui.base.files import write_atomic
+from plasmatui.decoding import prepare_decoding
 from plasmatui.pxe.service.once import FileLock, StateFileError
 
 
@@ -86,6 +87,9 @@ class Offer(msgspec.Struct, frozen=True):
     def entering(self, phase: Phase, **changes: object) -> Offer:
         """Return the offer in its next phase."""
         return msgspec.structs.replace(self, phase=phase, since=time.time(), **changes)
+
+
+prepare_decoding(Offer)
 
 
 @dataclass(frozen=True)

@@ -21,6 +21,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
+from plasmatui.decoding import prepare_decoding
 
 PENDING: Final = "pending"
 INSTALLED: Final = "installed"
@@ -52,6 +53,9 @@ class _File(msgspec.Struct, frozen=True):
     version: int
     secret: str
     machines: dict[str, MachineState] = {}
+
+
+prepare_decoding(_File)
 
 
 @dataclass

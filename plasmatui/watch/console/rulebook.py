@@ -11,6 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from plasmatui import knowledge
+from plasmatui.decoding import prepare_decoding
 from plasmatui.knowledge.words import WordIndex
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.catalogue import ConsoleCause, Entry, entries
@@ -51,6 +52,9 @@ class _Written(msgspec.Struct, forbid_unknown_fields=True):
     hard: bool = False
     remember: tuple[str, ...] = ()
     more: bool = False
+
+
+prepare_decoding(_Written)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,13 @@
+"""Makes structs safe to decode in several threads."""
+
+import msgspec
+
+
+def prepare_decoding(*types: type[msgspec.Struct]) -> None:
+    """Let msgspec analyse these structs now. Call it at import for each struct that a thread may decode or convert.
+
+    msgspec 0.22 analyses a struct at its first use, and shares the result before it is complete. A second thread that
+    meets it then ends the process with a segmentation fault. A `Decoder` at module level has the same effect as this.
+    """
+    for each in types:
+        msgspec.json.Decoder(each)

@@ -1,0 +1,37 @@
+"""No thread may meet a struct that msgspec is still analysing. That would end the process."""
+
+import subprocess
+import sys
+
+# msgspec calls `get_class_annotations` while it analyses a struct. Only a new process has analysed none.
+NAME_UNPREPARED = """
+import importlib, sys
+import msgspec
+
+for name in sys.argv[1:]:
+    module, _, struct = name.rpartition(".")
+    struct = getattr(importlib.import_module(f"plasmatui.{module}"), struct)
+    calls = set()
+    sys.setprofile(lambda frame, *_: calls.add(frame.f_code.co_name))
+    msgspec.json.Decoder(struct)
+    sys.setprofile(None)
+    if "get_class_annotations" in calls:
+        print(name)
+"""
+
+DECODED_IN_THREADS = """
+    backups.manifest.Head backups.manifest.NodeManifest backups.manifest.Part engine.process.last_hook._Hook
+    flake.records.Record journal.sqlite.Event knowledge.LogFormat knowledge.suspicion.Kind model.catalogue.Section
+    nix.failrules.Rule nix.job.Card nix.job.Ending nix.lockfile._Lock nix.lockfile._Metadata
+    operations.update.known_marks.KnownMarks paths.lock.Holder paths.symlinks.Linked pxe.builtin.lost_cards._Card
+    pxe.builtin.observed.Sighting pxe.builtin.status.Status pxe.images.store.BuildRecord pxe.images.store.Manifest
+    pxe.installers.arrivals.Arrival pxe.installers.offers.Offer pxe.service.once._File trace.files.Exchange
+    watch.console.rulebook._Written
+""".split()  # noqa: SIM905 - a list would take a line for each
+
+ONLY_IN_THE_LOOP = "nix.generations._Listed"
+
+
+def test_structs_that_threads_decode_are_prepared_at_import():
+    command = [sys.executable, "-c", NAME_UNPREPARED, *DECODED_IN_THREADS, ONLY_IN_THE_LOOP]
+    assert subprocess.run(command, capture_output=True, text=True, check=True).stdout.split() == [ONLY_IN_THE_LOOP]
