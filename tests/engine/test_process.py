@@ -6,6 +6,7 @@ import asyncio
 import importlib
 import logging
 import os
+import resource
 import signal
 import socket
 import subprocess
@@ -19,6 +20,7 @@ import pytest
 
 from plasmatui.client import EngineClient, EngineUnreachableError, connect_or_start
 from plasmatui.engine.backend import MakeBackend
+from plasmatui.engine.bundle.stacks import stack_traces
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.faults import handle_faults, write_crash_file
 from plasmatui.engine.process.main import load_rest
@@ -159,6 +161,17 @@ async def test_after_a_kill_the_next_engine_starts(run: Run) -> None:
     second = run.engine()
     async with await run.client() as client:
         assert client.welcome.pid == second.pid
+
+
+async def test_fatal_signal_leaves_a_stack_trace_for_the_next_bundle(run: Run) -> None:
+    process = run.engine()
+    await (await run.client()).close()
+    resource.prlimit(process.pid, resource.RLIMIT_CORE, (0, 0))
+    process.send_signal(signal.SIGSEGV)
+    assert (await ended(process))[0] == -signal.SIGSEGV
+    stacks = stack_traces(run.paths.log, 0.0)
+    assert "Fatal Python error: Segmentation fault" in stacks
+    assert "plasmatui/engine/process/main.py" in stacks
 
 
 @pytest.mark.parametrize(
@@ -405,6 +418,8 @@ def test_directories_that_others_may_have_changed_are_refused(private_directorie
 
 def test_the_log_rotates_and_stays_private(private_directories: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("plasmatui.engine.process.process.LOG_SIZE", 2000)
+    files_for_fatal_errors = []
+    monkeypatch.setattr("faulthandler.enable", files_for_fatal_errors.append)
     root = logging.getLogger()
     before = root.handlers[:]
     path = private_directories / "engine.log"
@@ -412,6 +427,7 @@ def test_the_log_rotates_and_stays_private(private_directories: Path, monkeypatc
         set_up_log(path)
         for number in range(100):
             logging.getLogger("test").warning("line %d of some length, to fill a file", number)
+        assert os.path.samestat(os.fstat(files_for_fatal_errors[-1].fileno()), path.stat())
     finally:
         for handler in root.handlers[:]:
             if handler not in before:

@@ -6,6 +6,7 @@ import contextlib
 import re
 import time
 from collections.abc import Iterator
+from datetime import datetime
 from pathlib import Path
 from typing import Final
 
@@ -17,6 +18,9 @@ MAX_STACKS: Final = 20
 _ENTRY: Final = re.compile(r"^(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d),\d+ ", re.MULTILINE)
 _FRAME: Final = re.compile(r'[ |]+File ".*", line \d+, in \S+')
 _ERROR_TYPE: Final = re.compile(r"(?: +\| )?([\w.]+)(?::|$)")
+_FATAL_ERROR: Final = re.compile(r"^Fatal Python error: .*", re.MULTILINE)
+_LINE_OF_FATAL_ERROR: Final = re.compile(r'(Current t|T)hread 0x.*|  File ".*", line \S+ in \S+')
+"""faulthandler writes these, and no values."""
 
 
 def stack_traces(engine_log: Path, since: float) -> str:
@@ -35,15 +39,26 @@ def _crash_files(since: float) -> Iterator[str]:
 def _logged(engine_log: Path, since: float) -> list[str]:
     try:
         parts = _ENTRY.split(engine_log.read_text(errors="replace"))
+        last_written = datetime.fromtimestamp(engine_log.stat().st_mtime).isoformat(" ", "seconds")
     except OSError:
         return []
-    last_seen = {_stack_of(entry): stamp for stamp, entry in zip(parts[1::2], parts[2::2], strict=True)}
+    stamps, entries = parts[1::2], parts[2::2]
+    last_seen = {_stack_of(entry): stamp for stamp, entry in zip(stamps, entries, strict=True)}
+    # A fatal error has no time of its own, and the entry before it may be days old. So it takes that of the next one.
+    last_seen |= {_fatal_stack_of(text): stamp for text, stamp in zip(parts[::2], (*stamps, last_written), strict=True)}
     dated = sorted((stamp, stack) for stack, stamp in last_seen.items() if stack and _seconds(stamp) >= int(since))
     return [f"== {engine_log.name}, last at {stamp}\n{stack}\n" for stamp, stack in dated[-MAX_STACKS:]]
 
 
 def _seconds(stamp: str) -> float:
     return time.mktime(time.strptime(stamp, "%Y-%m-%d %H:%M:%S"))
+
+
+def _fatal_stack_of(entry: str) -> str:
+    """Return the signal and the stacks that a dying engine has appended to an entry, or ""."""
+    if (fatal := _FATAL_ERROR.search(entry)) is None:
+        return ""
+    return "\n".join((fatal[0], *filter(_LINE_OF_FATAL_ERROR.fullmatch, entry[fatal.end() :].splitlines())))
 
 
 def _stack_of(entry: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
+import faulthandler
 import fcntl
 import logging
 import os
@@ -153,11 +154,13 @@ def make_directories(paths: EnginePaths) -> None:
 
 
 class _PrivateLog(RotatingFileHandler):
-    """Log file that only this user can read. Reports once on stderr if it cannot be written."""
+    """Log file that only this user can read. A fatal signal leaves the stacks of all threads in it."""
 
     def _open(self) -> object:  # type: ignore[override]
         fd = os.open(self.baseFilename, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
-        return open(fd, "a", encoding="utf-8", errors="replace")
+        stream = open(fd, "a", encoding="utf-8", errors="replace")  # noqa: SIM115 - the handler closes it
+        faulthandler.enable(stream)  # here, since each rotation opens a new file
+        return stream
 
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 - the standard library's name
         """Drop the log line: a full disk must not stop the engine."""
