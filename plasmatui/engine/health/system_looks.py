@@ -12,7 +12,7 @@ import asyncio
 import importlib
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
@@ -128,6 +128,7 @@ class SystemLooks:
         self._examiner = Examiner(store, inventory, machines)
         self.disks = DiskWatch(store, inventory, machines)
         self._asking: Counter[str] = Counter()
+        self._requested: set[asyncio.Task[object]] = set()
         self._connected: dict[str, Host] = {}
         self._first_logins: dict[str, str] = {}  # why they failed, on machines that may have no system
         self._bmcs = asyncio.Semaphore(BMCS_AT_ONCE)
@@ -143,6 +144,8 @@ class SystemLooks:
         try:
             await self._rounds.run(heard)
         finally:
+            for reading in self._requested:
+                reading.cancel()
             self._probes.close()
             self.disks.close()
             self._machines.restarts.close()
@@ -286,7 +289,7 @@ class SystemLooks:
                 await self.look(node, declared=declared)
             elif self._is_wanted(node):
                 async with self._gate:
-                    await self._look_in_turn(node, stay=node in self._connected)
+                    await self._uninterrupted(node, self._look_in_turn(node, stay=node in self._connected))
             await self.disks.wait(node)
             await self._machines.restarts.wait(node)
 
@@ -309,9 +312,22 @@ class SystemLooks:
 
     async def look(self, node: str, *, declared: bool = False) -> None:
         """Check a node's system now. `declared`: also evaluate what the flake declares for it."""
+
+        async def read_and_publish() -> None:
+            self._publish(await self._read(node, stay=node in self._connected))
+
         async with self._gate:
-            look = await self._read(node, stay=node in self._connected)
-        await self._publish(look, declared=declared)
+            await self._uninterrupted(node, read_and_publish())
+        if declared:
+            await self._evaluate_declared(node)
+
+    async def _uninterrupted(self, node: str, reading: Coroutine[None, None, object]) -> None:
+        """Wait for a reading that continues if the caller gives up. It has stopped the node's change probe, and only
+        its end starts that again."""
+        task = asyncio.create_task(reading, name=f"requested check of {node}")
+        self._requested.add(task)
+        task.add_done_callback(self._requested.discard)
+        await asyncio.shield(task)
 
     async def _look_in_turn(self, node: str, *, stay: bool = True) -> bool:
         """Return whether the node was read."""
@@ -321,7 +337,7 @@ class SystemLooks:
         if look.system.problem and not self._expects_login(node):
             self._first_logins[node] = look.system.problem
         else:
-            await self._publish(look, declared=False)
+            self._publish(look)
         return look.examination is not None
 
     async def _read(self, node: str, *, stay: bool) -> _Look:
@@ -346,12 +362,10 @@ class SystemLooks:
         except TimeoutError:
             return _Look(NodeSystem(node, time.time(), problem=f"it did not answer within {NODE_LIMIT:.0f} s"))
 
-    async def _publish(self, look: _Look, *, declared: bool) -> None:
+    def _publish(self, look: _Look) -> None:
         system = look.system
         node = system.node
-        if declared and not system.problem:
-            system = await self._with_declared(system)
-        elif (before := self._store.systems.get(node)) is not None:
+        if (before := self._store.systems.get(node)) is not None:
             system = msgspec.structs.replace(
                 system, declared=before.declared, undeclared=before.undeclared, evaluated=before.evaluated
             )
@@ -496,15 +510,22 @@ class SystemLooks:
         before = self._store.systems.get(node)
         return () if before is None else before.unreached
 
-    async def _with_declared(self, system: NodeSystem) -> NodeSystem:
+    async def _evaluate_declared(self, node: str) -> None:
+        """Add what the flake declares to the node's last reading, unless that has failed."""
         from plasmatui.engine.health.declared import declared_system
 
+        system = self._store.systems.get(node)
+        if system is None or system.problem:
+            return
+        declared = undeclared = ""
         async with self._evaluating:
             try:
-                path = await declared_system(self._inventory(), system.node)
+                declared = version_of(await declared_system(self._inventory(), node), node)
             except CommandError as error:
-                return msgspec.structs.replace(system, undeclared=clean_line(error.message, 300), evaluated=time.time())
-        return msgspec.structs.replace(system, declared=version_of(path, system.node), evaluated=time.time())
+                undeclared = clean_line(error.message, 300)
+        if (latest := self._store.systems.get(node)) is not None and node in self._store.nodes:
+            evaluated = msgspec.structs.replace(latest, declared=declared, undeclared=undeclared, evaluated=time.time())
+            self._store.node_system(evaluated)
 
     def _groups_of(self, node: str) -> list[str]:
         """Return the raft groups that the node joins by a unit at its first boot."""
