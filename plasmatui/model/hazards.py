@@ -18,6 +18,7 @@ from plasmatui.model.health import GENERATION_DRIFT, STORAGE_NOT_MOUNTED
 from plasmatui.model.node import NodeState
 from plasmatui.model.repairs import AFTER_COMMAND, CONSOLE, DOWN, MISSING_STORAGE, OTHER_WORK, STOPPED_SERVICE, TOGETHER
 from plasmatui.model.step import Effect
+from plasmatui.model.traits import Traits
 from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import Power
 
@@ -100,6 +101,7 @@ def hazards_of(
     is_silent: bool = False,
     have_others_fallen_silent: bool = False,
     decides_power: bool = False,
+    excused_stops: Collection[str] | None = None,
 ) -> tuple[Hazard, ...]:
     """Return all reasons against any of these effects on a node.
 
@@ -107,9 +109,14 @@ def hazards_of(
         failed: the failed operations that nobody has dealt with.
         blockers, is_silent, have_others_fallen_silent: fresh readings of the node and its neighbours, if any.
         decides_power: an operation would power the machine on by its own decision. Only AC loss allows that.
+        excused_stops: the stopped units that an operation has accounted for. Its own cordon then excuses no other.
     """
     own_failures = [each for each in failed if each.row_of(state.name) is not None]
-    found = [*_of_people(state, own_failures), *_of_storage(state), *_of_command(state, own_failures, is_silent)]
+    found = [
+        *_of_people(state, own_failures, excused_stops),
+        *_of_storage(state),
+        *_of_command(state, own_failures, is_silent),
+    ]
     if state.signs.outage or have_others_fallen_silent:
         text = f"Other nodes became unreachable at the same time, so {state.name} may still be running."
         found.append(Hazard(HazardKind.SHARED_OUTAGE, text))
@@ -120,7 +127,14 @@ def hazards_of(
     return tuple(each for each in found if any(effect in effects for effect in _RULES[each.kind].effects))
 
 
-def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Iterator[Hazard]:
+def is_skip_for_lost_storage(traits: Traits, error: str, *, is_disturbed: bool) -> bool:
+    """Whether a node's error means that an operation has left it alone. A health gate fails with the same id."""
+    return traits.skips_lost_storage and error in OF_LOST_STORAGE and not is_disturbed
+
+
+def _of_people(
+    state: NodeState, own_failures: Sequence[FailedOperation], excused_stops: Collection[str] | None
+) -> Iterator[Hazard]:
     node = state.name
     if (typist := state.console.typist) is not None:
         yield Hazard(HazardKind.CONSOLE_IN_USE, f"{typist.user} is typing on the console of {node}.")
@@ -130,8 +144,8 @@ def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Ite
         yield Hazard(HazardKind.TAKEN_OUT, f"Someone has {acts.get(state.expected, f'booted {node} for a rescue')}.")
     elif not accepts_login(state) and any(_leaves_drain_wanted(state, each) for each in own_failures):
         yield Hazard(HazardKind.TAKEN_OUT, f"{node} is meant to be drained, and a boot would start its services.")
-    if state.units_down.stopped and not is_cordoned(state):  # a drain stops them itself
-        text = f"Someone may have stopped {', '.join(state.units_down.stopped)} on {node}. A boot would undo that."
+    if stopped := _stopped_by_someone(state, excused_stops):
+        text = f"Someone may have stopped {', '.join(stopped)} on {node}. A boot would undo that."
         yield Hazard(HazardKind.STOPPED_SERVICE, text)
     if not accepts_login(state):  # whatever it ran has ended, and its next boot is the staged one in any case
         return
@@ -141,6 +155,15 @@ def _of_people(state: NodeState, own_failures: Sequence[FailedOperation]) -> Ite
     if state.finding(GENERATION_DRIFT) and not is_left_by_us:
         text = f"{node} is not running its default generation, so someone may be testing a change."
         yield Hazard(HazardKind.TESTED_SYSTEM, text)
+
+
+def _stopped_by_someone(state: NodeState, excused_stops: Collection[str] | None) -> tuple[str, ...]:
+    """Return the stopped units of a node's services, unless a drain has stopped them."""
+    if excused_stops is None:
+        return () if is_cordoned(state) else state.units_down.stopped
+    if state.is_drained or state.is_draining:
+        return ()
+    return tuple(unit for unit in state.units_down.stopped if unit not in excused_stops)
 
 
 def _leaves_drain_wanted(state: NodeState, failure: FailedOperation) -> bool:

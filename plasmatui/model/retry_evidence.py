@@ -7,8 +7,10 @@ from typing import Final
 
 from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.failed import OF_LOGIN, POWER_CUT, FailedOperation
+from plasmatui.model.hazards import is_skip_for_lost_storage
 from plasmatui.model.health import fails_again
 from plasmatui.model.node import NodeState
+from plasmatui.model.operation import NodeRecord
 from plasmatui.model.traits import Retry
 from plasmatui.model.words import BmcStatus
 
@@ -37,7 +39,12 @@ def is_cause_gone(state: NodeState, failure: FailedOperation) -> bool:
         return _has_logged_in_since(state, failure.end)
     if row.error in _OF_BMC:
         return state.bmc.status is BmcStatus.UP and not state.bmc.finding
-    return row.error in _OF_GUARDS  # the guards are asked before any command is proposed
+    # The guards and the hazards are asked before any command is proposed.
+    return row.error in _OF_GUARDS or was_skipped_for_storage(failure, row)
+
+
+def was_skipped_for_storage(failure: FailedOperation, row: NodeRecord) -> bool:
+    return is_skip_for_lost_storage(failure.traits, row.error, is_disturbed=failure.has_disturbed(row.node))
 
 
 def allows_undrain(state: NodeState, failure: FailedOperation) -> bool:

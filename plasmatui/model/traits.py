@@ -41,6 +41,7 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True):
         disrupts_bmc: the BMC may stop responding meanwhile, which raises no alert.
         implies_boot: its name already says that the machine boots, so its plan does not repeat that.
         has_many_notes: its plan has a block of notes for each node, which would bury the risk on a dialog's first page.
+        skips_lost_storage: timers run it, so it skips a node that has lost storage if nobody has read its plan.
         undone_by: the id of the menu entry that undoes it, or "".
     """
 
@@ -51,6 +52,7 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True):
     disrupts_bmc: bool = False
     implies_boot: bool = False
     has_many_notes: bool = False
+    skips_lost_storage: bool = False
     undone_by: str = ""
 
 

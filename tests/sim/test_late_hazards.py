@@ -179,7 +179,7 @@ def test_unattended_rollout_skips_a_node_without_its_storage_unless_it_is_named_
         ran = scene.type("reboot @all -y --soak 1")
         assert (ran.code, first.counters.boots, second.counters.boots) == (3, 0, 1), ran
         assert "run the command for node01 alone" in output_of(ran)
-        assert (scene.type("ops retry 1 -y").code != 0, first.counters.boots) == (True, 0)
+        assert (scene.type("ops retry 1 -y").code, first.counters.boots) == (4, 0)
         scene.start("reboot node01")
         scene.site.until(lambda: first.counters.boots, 100)
         assert first.counters.boots == 1
@@ -188,7 +188,6 @@ def test_unattended_rollout_skips_a_node_without_its_storage_unless_it_is_named_
 # Busy nodes
 
 
-@many
 def test_command_waits_for_a_busy_node_even_if_no_reboot_may_follow():
     with scene_of(PLAIN) as scene:
         scene.fault("package-manager")

@@ -12,9 +12,11 @@ from plasmatui.cli.failure import REFUSED, code_of_results
 from plasmatui.cli.output import clean, collated, coloured, json_error, note, print_json, result
 from plasmatui.cli.show.next_steps import print_next_steps, with_next_steps
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.hazards import is_skip_for_lost_storage
 from plasmatui.model.messages import group_messages
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord
+from plasmatui.model.order import traits_of
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, without_node
@@ -55,6 +57,12 @@ def print_outcome(
                 skipped.node, OperationState.FAILED, error=skipped.error or SKIPPED, message=skipped.skipped
             )
     failed = sum(node.state is not OperationState.DONE for node in records.values())
+    traits = traits_of(record.order)
+    without_storage = {
+        name
+        for name, node in records.items()
+        if is_skip_for_lost_storage(traits, node.error, is_disturbed=node.disturbed)
+    }
     for warning in flake.warnings if (flake := flake_of(record.order)) else ():
         note(f"plasmatui: {clean(warning)}")
     if as_json:
@@ -76,11 +84,13 @@ def print_outcome(
                 note("\n".join(f"{node.node}: {clean(line)}" for line in node.evidence))
         if failed:
             _print_remedies(record)
-            many = f"{_missed(records.values())}; details" if len(records) > 1 else "details"
+            many = f"{_missed(records.values(), without_storage)}; details" if len(records) > 1 else "details"
             note(f"{many}: plasmatui ops show {record.number}")
             missed = (node.node for node in records.values() if node.state is not OperationState.DONE)
             print_next_steps(situation, missed)
-    if failed == len(records) and all(node.error in REFUSALS for node in records.values()):
+    if failed == len(records) and all(
+        node.error in REFUSALS or name in without_storage for name, node in records.items()
+    ):
         return REFUSED
     return code_of_results(failed, len(records))
 
@@ -95,10 +105,10 @@ def _who(record: OperationRecord) -> str:
     return f"{record.origin.login} as {record.by}" if record.origin.login else record.by
 
 
-def _missed(nodes: Collection[NodeRecord]) -> str:
+def _missed(nodes: Collection[NodeRecord], without_storage: Collection[str]) -> str:
     """Return how many nodes are not done, by reason: `1 of 8 nodes failed, 3 cancelled, 1 left out`."""
     missed = [node for node in nodes if node.state is not OperationState.DONE]
-    left_out = sum(node.error == SKIPPED for node in missed)
+    left_out = sum(node.error == SKIPPED or node.node in without_storage for node in missed)
     cancelled = sum(node.state is OperationState.CANCELLED for node in missed)
     counts = {"failed": len(missed) - cancelled - left_out, "cancelled": cancelled, "skipped": left_out}
     (word, count), *others = [(word, count) for word, count in counts.items() if count]

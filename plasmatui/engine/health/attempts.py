@@ -14,8 +14,10 @@ from plasmatui.journal.memory import Memory
 from plasmatui.model.diagnosis import Cause, diagnose
 from plasmatui.model.event import AttemptsChanged
 from plasmatui.model.evidence import evidence_of, unless_future
+from plasmatui.model.hazards import is_skip_for_lost_storage
 from plasmatui.model.node import Attempt, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, RecoverOrder, order_words
+from plasmatui.model.order import traits_of
 from plasmatui.model.step import Phase, PhaseState
 from plasmatui.model.words import OperationState, Power
 
@@ -78,6 +80,8 @@ class Attempts:
             return
         cause = self._causes.pop(key, None)
         if state is None or row.state is OperationState.CANCELLED or row.error in _REFUSALS:
+            return
+        if is_skip_for_lost_storage(traits_of(record.order), row.error, is_disturbed=row.disturbed):
             return
         if any(each.operation == record.number for each in state.attempts):
             return

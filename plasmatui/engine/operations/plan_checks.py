@@ -21,6 +21,7 @@ from plasmatui.model.next_step import Run
 from plasmatui.model.node import PlanCheck
 from plasmatui.model.operation import Order
 from plasmatui.model.retries import order_again
+from plasmatui.model.retry_evidence import was_skipped_for_storage
 from plasmatui.model.step import Effect
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import without_node
@@ -155,8 +156,8 @@ class PlanChecks:
         if self._blockers is None:
             return {}
         failures = (each for each in self._store.failed if each.number == step.retry_of)
-        rows = (row for each in failures for row in each.nodes if row.node in self._store.states)
-        refused = [row.node for row in rows if row.error == "refused"]
+        rows = ((each, row) for each in failures for row in each.nodes if row.node in self._store.states)
+        refused = [row.node for each, row in rows if row.error == "refused" or was_skipped_for_storage(each, row)]
         return dict(zip(refused, await asyncio.gather(*map(self._blockers, refused)), strict=True))
 
     async def _order_of_retry(self, number: int) -> Order | str:

@@ -24,9 +24,7 @@ findings:
     severity: error
     step_error: true
     cause: A guard (a safety check) refused the step, or the node has changed since the plan.
-    remedy: >-
-      Do what the message says. If it names the quorum guard, wait until the other voters are healthy, or select fewer
-      nodes; `--override-quorum CLUSTER` ignores that guard and may stop the cluster.
+    remedy: Do what the message says.
     seen: The step is refused, in the plan or right before it begins.
     example:
       - 'chainfire: 2 of 3 voters healthy (node01 in transition). Taking node02 out leaves 1, and quorum needs 2'

@@ -65,7 +65,7 @@ WithoutWayBack = Annotated[
     level=2,
     key="O",
     paced=False,
-    traits=Traits(retry=Retry.ALWAYS, subjects=(Subject.GENERATION,), undone_by="rollback"),
+    traits=Traits(retry=Retry.ALWAYS, subjects=(Subject.GENERATION,), skips_lost_storage=True, undone_by="rollback"),
 )
 class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     """Update SET to the systems in the inventory's flake.
@@ -135,7 +135,7 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     level=2,
     work="restart",
     paced=False,
-    traits=Traits(subjects=(Subject.RESTART,), implies_boot=True),
+    traits=Traits(subjects=(Subject.RESTART,), implies_boot=True, skips_lost_storage=True),
 )
 class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
     """Reboot SET, one node at a time.

@@ -206,7 +206,7 @@ async def wait_turn(work: NodeWork, order: Rolling, left: str, *, had_turn: bool
 
     Raises:
         NodeLeftError: a node before it did not finish.
-        NodeFailedError: as `HazardCheck.at_turn`.
+        NodeFailedError: as `HazardCheck.before`.
     """
     work.turns.ready(work.node)
     if had_turn:
@@ -273,6 +273,9 @@ async def in_maintenance(
     except LeftOutError:
         raise
     except (NodeFailedError, NodeLeftError) as failure:
+        if work.hazards.has_stopped_for_lost_storage and work.history.drained():
+            work.log("It stays out of service, because its services must not start without their storage.")
+            raise
         try:
             with work.uncancelled():
                 await into_service(work)

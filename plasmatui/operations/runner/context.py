@@ -20,7 +20,7 @@ class OperationContext:
         word: the kind of operation ("install").
         override: a person overrode the guard by typing the cluster's name. overridden: only that of these workloads.
         absence: how the operation takes its nodes out of their raft groups.
-        revives, decides, urgent: see `Kind`.
+        revives, decides, urgent, is_rollout: see `Kind`.
         one_at_a_time: for steps that the nodes take one after the other, although they have no turns.
         keep: saves the node's record in the operation's record. show: the same, for changes that need not be saved.
         peers: all nodes of the operation. again: it retries nodes that failed in another operation.
@@ -57,4 +57,5 @@ class OperationContext:
     revives: bool = False
     decides: bool = False
     urgent: bool = False
+    is_rollout: bool = False
     one_at_a_time: OneAtATime = field(default_factory=OneAtATime)

@@ -50,6 +50,13 @@ class NotNeededError(NodeFailedError):
         super().__init__("refused", message)
 
 
+class LastingHazardError(NodeFailedError):
+    """A step was not started because of a state of the node that no rollback may undo, such as a stopped service."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__("refused", message)
+
+
 def failed(node: str, failure: Failure) -> NodeFailedError:
     """Return the error for a node on which a nix program failed."""
     return NodeFailedError(failure.id, f"{node}: {failure.message}", failure.evidence, failure.remedy)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol
 
@@ -14,19 +14,26 @@ from plasmatui import units
 from plasmatui.model.array_repairs import redundancy_notes
 from plasmatui.model.busy import Blocker, BlockerKind
 from plasmatui.model.command import CommandError
-from plasmatui.model.evidence import accepts_login, unless_future
+from plasmatui.model.evidence import OF_LOST_STORAGE, accepts_login, unless_future
 from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
 from plasmatui.model.judgement import boot_fault
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodePlan, NodeRecord, Step, UnsafeStart
+from plasmatui.model.operation import NodePlan, Step, UnsafeStart
+from plasmatui.model.order import traits_of
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.typist import TYPING_TIMEOUT
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import Kind
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.down import is_seen_down
-from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.history import History
+from plasmatui.operations.runner.endings import LEAVE, STOP, LastingHazardError, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.rollout_hazards import (
+    RECENT,
+    RolloutHazards,
+    RolloutWork,
+    read_storage_and_units,
+    usual_effects,
+)
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.turn_check import CONTINUE
 from plasmatui.remote.answers import until_answered
@@ -43,13 +50,7 @@ CONVERGENCE: Final = 60.0
 """Seconds for which a reason must stay away before a held step goes on. After an outage, spanning tree may block the
 node's own port for 50 s longer than those of its neighbours (IEEE 802.1D)."""
 
-RECENT: Final = 10.0
-"""Seconds for which a reading of a node needs no repetition."""
-
 _END_BY_THEMSELVES: Final = (HazardKind.BUSY, HazardKind.SHARED_OUTAGE, HazardKind.CONSOLE_IN_USE)
-
-_OF_CHANGED_SYSTEM: Final = (HazardKind.STAGED_SYSTEM, HazardKind.TESTED_SYSTEM)
-"""If one of these arises after the plan of a rollout, `TurnCheck` has already asked about the changed system."""
 
 _SWITCHES_POWER: Final = (Effect.POWERS_ON, Effect.STOPS_MACHINE)
 
@@ -83,19 +84,6 @@ def _has_just_logged_in(state: NodeState) -> bool:
     return system.at > max(stopped.finding.since, time.time() - RECENT)
 
 
-async def _read_again(node: str, site: Site) -> None:
-    """Let monitoring read a node's storage and units. If that takes too long, its last reading stands."""
-    try:
-        async with asyncio.timeout(READ_TIMEOUT):
-            await site.monitoring.read_system(node)
-    except TimeoutError:
-        check_skipped(node, f"the storage and units of {node}", f"it did not answer within {READ_TIMEOUT:.0f} s")
-
-
-def _usual_effects(steps: Collection[Step]) -> set[Effect]:
-    return {step.effect for step in steps if not step.on_failure}
-
-
 def _needs_idle_node(step: Step) -> bool:
     """A user's command may run the package manager, so it waits like a reboot, even if none follows."""
     is_command = step.phase is Phase.RUN and step.effect is Effect.INTERRUPTS
@@ -108,11 +96,12 @@ async def with_hazards(plans: Sequence[NodePlan], kind: Kind, site: Site) -> tup
 
 
 async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
-    effects = _usual_effects(plan.steps)
+    effects = usual_effects(plan.steps)
     if plan.skipped or plan.consequences.unchanged or not any(effect.changes for effect in effects):
         return plan
     if kind.is_rollout and not site.state(plan.node).operation:
-        await _read_again(plan.node, site)  # or an old hazard would look new at the node's turn
+        # Otherwise an old hazard would look new at the node's turn.
+        await read_storage_and_units(plan.node, site, READ_TIMEOUT)
     waits = Effect.STOPS_MACHINE in effects and not kind.urgent
     blockers = (await blockers_of(plan.node, site) if waits else None) or ()
     state = site.state(plan.node)
@@ -131,13 +120,8 @@ async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
     return replace(plan, notes=(*plan.notes, *notes, *redundancy_notes(state, effects)), hazards=tuple(notes))
 
 
-class HeldWork(Protocol):
+class HeldWork(RolloutWork, Protocol):
     """The part of `NodeWork` with which a step is held."""
-
-    node: str
-    site: Site
-    record: NodeRecord
-    history: History
 
     @property
     def is_cancelled(self) -> bool: ...
@@ -148,66 +132,65 @@ class HeldWork(Protocol):
     @property
     def left(self) -> str: ...
 
-    def say_waiting(self, text: str) -> None: ...
-
     async def ask(self, question: str, answers: Mapping[str, str], *, undisturbed: bool) -> str: ...
 
     def answer(self, answer: str) -> bool: ...
 
 
 class HazardCheck:
-    """Holds the steps of one node. The turn of a node in a rollout, and a step that the operation decides by itself,
-    hold for every reason that the plan has not named. Any other step waits only for a busy node."""
+    """Holds the steps of one node. A rollout, and a step that the operation decides by itself, hold for every reason
+    that the plan has not named. Any other step waits only for a busy node.
+
+    Attributes:
+        has_stopped_for_lost_storage: the node lost storage after its plan, and nobody has answered "continue".
+    """
 
     def __init__(self, work: HeldWork, context: OperationContext) -> None:
+        self.has_stopped_for_lost_storage = False
         self._work = work
         self._context = context
         self._accepted: set[HazardKind] = {HazardKind.BUSY} if HazardKind.BUSY in context.overridden else set()
         self._blockers: tuple[Blocker, ...] = ()
-        self._begun = time.monotonic()
+        self._rollout = RolloutHazards(work)
 
     @property
     def ignores_busy_node(self) -> bool:
         return HazardKind.BUSY in self._accepted
 
-    async def at_turn(self, steps: Collection[Step]) -> bool:
-        """Hold an untouched node of a rollout for the reasons that its plan did not name. Return whether it was held.
-
-        This comes before the cordon, after which a stopped service looks like our own doing.
+    async def hold_for_new_hazards(self, steps: Collection[Step], *, is_untouched: bool) -> bool:
+        """Hold a node of a rollout for the hazards that its plan did not name. Return whether it was held.
 
         Raises: as `before`.
         """
-        work = self._work
-        effects = _usual_effects(steps)
-        is_outdated = time.monotonic() - self._begun > RECENT
-        if is_outdated or self._of_untouched(effects):
-            await _read_again(work.node, work.site)
-        self._skip_if_storage_is_lost(effects)
 
-        async def unnamed() -> list[Hazard]:
-            if (named := self._named()) is None:
-                return []
-            accepted = {*named, *self._accepted, *_OF_CHANGED_SYSTEM}
-            return [each for each in self._of_untouched(effects) if each.kind not in accepted]
+        def unnamed(found: Iterable[Hazard]) -> list[Hazard]:
+            named = self._named()
+            return [] if named is None else [each for each in found if each.kind not in {*named, *self._accepted}]
 
-        hazards = await unnamed()
-        if hazards:
-            await self._hold(f"{_text(hazards)} The plan did not mention this", hazards, unnamed)
-        return bool(hazards)
+        async def look_again() -> list[Hazard]:
+            return unnamed(self._rollout.known(steps, is_untouched=is_untouched))
 
-    def _of_untouched(self, effects: Collection[Effect]) -> tuple[Hazard, ...]:
-        site = self._work.site
-        return hazards_of(effects, site.state(self._work.node), site.failed())
+        was_held = False
+        while True:
+            found = await self._rollout.read(steps, is_untouched=is_untouched)
+            if is_untouched and not self._work.committed:
+                self._skip_if_storage_is_lost(found)
+            if not (hazards := unnamed(found)):
+                return was_held
+            self.has_stopped_for_lost_storage = any(each.kind is HazardKind.LOST_STORAGE for each in hazards)
+            await self._hold(f"{_text(hazards)} The plan did not mention this", hazards, look_again)
+            self.has_stopped_for_lost_storage = False
+            was_held = True
 
-    def _skip_if_storage_is_lost(self, effects: Collection[Effect]) -> None:
+    def _skip_if_storage_is_lost(self, hazards: Iterable[Hazard]) -> None:
         """Nobody reads the plan of a nightly rollout, so it has not accepted this. A retry names no node either."""
         node, context = self._work.node, self._context
         is_named_alone = len(context.peers) == 1 and not context.again
-        lost = [each for each in self._of_untouched(effects) if each.kind is HazardKind.LOST_STORAGE]
-        if lost and context.unattended and not is_named_alone:
+        lost = [each for each in hazards if each.kind is HazardKind.LOST_STORAGE]
+        if lost and traits_of(context.contract.order).skips_lost_storage and context.unattended and not is_named_alone:
             context.turns.spare(node)
             text = f"{_text(lost)} It was skipped. To include it anyway, run the command for {node} alone"
-            raise NodeFailedError("refused", text)
+            raise NodeFailedError(next(filter(self._work.site.state(node).finding, OF_LOST_STORAGE)), text)
 
     def _named(self) -> tuple[str, ...] | None:
         """Return the kinds of the reasons that the plan has named. None if it has not recorded them."""
@@ -222,18 +205,30 @@ class HazardCheck:
             is_untouched: nothing has disrupted the node yet. Afterwards its lasting state is the operation's doing.
 
         Raises:
-            NodeFailedError: "refused".
+            NodeFailedError: "refused"; one of `OF_LOST_STORAGE` for a node that a rollout skips.
             NodeLeftError: the operation was cancelled.
         """
-        work = self._work
         effects = {step.effect}
         if is_untouched and step.disruptive and any(map(_needs_idle_node, ahead)):
             effects.add(Effect.STOPS_MACHINE)
         against = partial(self._against, step, effects, is_untouched=is_untouched)
-        begin = time.monotonic()
+        deadline = time.monotonic() + BUSY_TIMEOUT
+        has_waited = True
+        while has_waited:
+            if self._context.is_rollout and self._rollout.is_due(step, ahead):
+                await self.hold_for_new_hazards(ahead, is_untouched=is_untouched)
+            has_waited = await self._wait_until_clear(step, against, deadline)
+
+    async def _wait_until_clear(
+        self, step: Step, against: Callable[[], Awaitable[Sequence[Hazard]]], deadline: float
+    ) -> bool:
+        """Wait for a busy node until a monotonic deadline, and hold for anything else. Return whether it has waited."""
+        work = self._work
+        has_waited = False
         try:
             while hazards := await against():
-                left = BUSY_TIMEOUT - (time.monotonic() - begin)
+                has_waited = True
+                left = deadline - time.monotonic()
                 if left <= 0 or any(each.kind is not HazardKind.BUSY for each in hazards):
                     work.say_waiting("")
                     await self._hold(f'{_text(hazards)} The next step is "{step.text}"', hazards, against)
@@ -244,6 +239,7 @@ class HazardCheck:
                 await asyncio.sleep(min(INTERVAL, left))
         finally:
             work.say_waiting("")
+        return has_waited
 
     async def require_not_busy(self) -> None:
         """Raise `NodeFailedError` with the id "refused" if the node says that it is busy."""
@@ -357,7 +353,8 @@ class HazardCheck:
         text = f"{_text(hazards)} The node was left alone"
         if any(each.kind is HazardKind.BUSY for each in hazards):
             text += f". To restart it anyway, add `--override {HazardKind.BUSY}`"
-        return NodeFailedError("refused", text)
+        is_lasting = any(each.is_lasting for each in hazards)
+        return LastingHazardError(text) if is_lasting else NodeFailedError("refused", text)
 
 
 def _text(hazards: Sequence[Hazard]) -> str:

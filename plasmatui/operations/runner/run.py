@@ -457,6 +457,7 @@ class Run:
             revives=self._kind.revives,
             decides=self._kind.decides,
             urgent=self._kind.urgent,
+            is_rollout=self._kind.is_rollout,
             one_at_a_time=self._one_at_a_time,
         )
         return NodeWork(node, steps, self._site, context, disturbed=node.node in self._disturbed)

@@ -98,6 +98,7 @@ class NodeWork:
         former_boot: number of the boot that this run's last power order or reboot ended; 0: none; None: unknown.
         destroyed: this run has begun a step that destroys data.
         interruptions: how often the node was lent to another operation.
+        waits: how often a guard, a hold, another operation or a question has made the node wait.
     """
 
     def __init__(
@@ -118,7 +119,7 @@ class NodeWork:
         self._context = context
         self._plan(steps)
         self.interruptions = 0
-        self._waits = 0  # how often a guard, a hold, another operation or a question has made it wait
+        self.waits = 0
         self._premise: Premise | None = None
         self._compared: object = None  # the circumstances of the last comparison with the plan
         self._before_waiting: str | None = None
@@ -246,13 +247,13 @@ class NodeWork:
                 with self._cancellable():
                     await self._check.before_bmc()
             await self._check_hazards(step)
-            waits = self._waits
+            waits = self.waits
             if step.disruptive:
                 await self._pass_guard(step, restores=restores)
             elif step.destroys or switches or (self._untouched and checked != self._compared):
                 await self.check_plan()
             await self._open_gate()
-            if checked != self._circumstances() or waits != self._waits or await self._renew_premise(step):
+            if checked != self._circumstances() or waits != self.waits or await self._renew_premise(step):
                 prior = None
                 continue
             if step.destroys and not restores:
@@ -285,7 +286,7 @@ class NodeWork:
                 `NotNeededError`.
             has_waited: the evidence is from an earlier step, so it has expired already.
         """
-        self._premise = Premise(why_not, None if has_waited else self._waits)
+        self._premise = Premise(why_not, None if has_waited else self.waits)
         try:
             yield
         finally:
@@ -296,10 +297,10 @@ class NodeWork:
         which the guard's answer may expire, too."""
         premise = self._premise
         is_concerned = step.disruptive or step.destroys or step.effect in _ENDS_PREMISE
-        if premise is None or not is_concerned or premise.holds_for(step.id, self._waits):
+        if premise is None or not is_concerned or premise.holds_for(step.id, self.waits):
             return False
         with self._cancellable():
-            why = await premise.renew(step.id, self._waits)
+            why = await premise.renew(step.id, self.waits)
         if why:
             self._audit(step, f"not started: {why}")
             raise NotNeededError(f"{self.node}: {why}")
@@ -373,9 +374,9 @@ class NodeWork:
             await self._check_hazards(self._steps[id_])
 
     async def hold_for_new_hazards(self) -> bool:
-        """See `HazardCheck.at_turn`."""
+        """See `HazardCheck.hold_for_new_hazards`. Disruptive steps do this by themselves."""
         with self._cancellable():
-            return await self.hazards.at_turn(self._steps.values())
+            return await self.hazards.hold_for_new_hazards(self._steps.values(), is_untouched=self._untouched)
 
     async def _check_hazards(self, step: Step) -> None:
         with self._cancellable():
@@ -742,7 +743,7 @@ class NodeWork:
         if undisturbed and self._leave:
             return STOP
         self._may_stop = undisturbed
-        self._waits += 1
+        self.waits += 1
         self._answer = asyncio.get_running_loop().create_future()
         meanings = tuple(answers.values()) if isinstance(answers, Mapping) else ()
         self.update(
@@ -792,10 +793,10 @@ class NodeWork:
         """Wait while the operation is held, unless the node's part must be finished, and while the node is lent."""
         try:
             if not self._committed:
-                self._waits += self._context.held()
+                self.waits += self._context.held()
                 await self._context.gate()
             if not self._is_left() and (steps := await self._context.regain()) is not None:
-                self._waits += 1
+                self.waits += 1
                 self._plan(steps)  # it may have been drained meanwhile
         except asyncio.CancelledError:
             if not self._leave:
@@ -916,7 +917,7 @@ class NodeWork:
                 self._before_waiting = None
             return
         if self._before_waiting is None:
-            self._waits += 1
+            self.waits += 1
             self._before_waiting = self.record.message
         if text != self.record.message:
             self.update(message=text)

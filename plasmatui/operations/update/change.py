@@ -26,7 +26,7 @@ from plasmatui.operations.members.gate import before_step, gate_step, remember_h
 from plasmatui.operations.members.passphrase import DISK_LOCKED
 from plasmatui.operations.members.rolling import LeftOutError, back_step, in_maintenance, out_steps
 from plasmatui.operations.members.verdict import NodeHealth, ailments
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.endings import LastingHazardError, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -48,6 +48,7 @@ from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import Required
 
 _DISTURBING = ("arm", "boot-once", "switch")
+_STILL_ON_TRIAL = "it will run the new system until its next boot. Run the command again to make it permanent"
 
 
 class Start(msgspec.Struct, frozen=True):
@@ -281,9 +282,14 @@ async def _keep_old(work: NodeWork, change: Change) -> None:
 
 
 async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError) -> NodeFailedError:
-    """Roll the node back, with four exceptions. If the node is healthy and only its reboot was refused, it keeps the
-    new system. If the guard refused before the activation, it still runs the old one. An activation that was
-    not begun has left nothing to undo. And a node that a person left at its passphrase prompt cannot be reached."""
+    """Roll the node back, with these exceptions:
+
+    - If the node is healthy and only its reboot was refused, it keeps the new system.
+    - If it was refused for lost storage or a stopped service, it stays on trial. A rollback would start its services.
+    - If the guard refused before the activation, it still runs the old system.
+    - An activation that was not begun has left nothing to undo.
+    - A node that a person left at its passphrase prompt cannot be reached.
+    """
     if error.id == DISK_LOCKED:
         work.update(after="not known")
         text = f"{error.message} Once unlocked, it will run the new system until its next boot"
@@ -292,6 +298,10 @@ async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError)
         return await _leave_unchanged(work, change, error)
     if error.id != "refused":
         return await go_back(work, change, error)
+    if work.history.begun("see-health") and isinstance(error, LastingHazardError):
+        with contextlib.suppress(CommandError, NodeFailedError):
+            await restore_loader(work, change)
+        return NodeFailedError("refused", f"{error.message}; {_STILL_ON_TRIAL}")
     if work.history.begun("see-health"):
         try:
             await pass_gate(work, change, "see-health", last=True)  # it has left units and the soak to the reboot
@@ -324,7 +334,7 @@ async def _leave_unchanged(work: NodeWork, change: Change, error: NodeFailedErro
         work.log(failure.message)
     state = "nothing was changed on it"
     if work.history.begun("see-health") or work.history.begun("reboot"):
-        state = "it will run the new system until its next boot. Run the command again to make it permanent"
+        state = _STILL_ON_TRIAL
     return NodeFailedError(error.id, f"{error.message}; {state}", error.evidence, error.remedy)
 
 

@@ -1,0 +1,169 @@
+"""Finds the hazards on a node of a rollout, which may be disrupted hours after its plan was confirmed.
+
+Evidence expires whenever we wait: for the node's turn, a drain, a package manager, a quorum or a person. So the node is
+read again directly before each disruption. What the rollout itself has done to the node is no hazard.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Collection
+from typing import Final, Protocol
+
+from plasmatui.model.command import CommandError
+from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
+from plasmatui.model.health import FILE_SYSTEM_FAILED, STORAGE_MISSING
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import NodeRecord, Step
+from plasmatui.model.step import Effect, Phase
+from plasmatui.operations.runner.history import History
+from plasmatui.operations.runner.site import Site
+from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.storage.fstab import parse_fstab
+from plasmatui.storage.presence import FSTAB_ARGV, ask_absent_devices
+from plasmatui.trace.surprises import check_skipped
+
+RECENT: Final = 10.0
+"""Seconds for which a reading of a node needs no repetition."""
+
+READING_TIMEOUT: Final = 300.0
+"""Seconds for which a disruption waits for a reading. Monitoring gives a login 60 s, and each of its batches of
+programs up to 75 s if one of them hangs (`remote/apart.py`)."""
+
+SLOW_READING: Final = 5.0
+"""Seconds after which the node's row says what it is waiting for."""
+
+_DISRUPTIONS: Final = (Effect.MOVES_WORK, Effect.INTERRUPTS, Effect.STOPS_MACHINE)
+
+_OF_CHANGED_SYSTEM: Final = (HazardKind.STAGED_SYSTEM, HazardKind.TESTED_SYSTEM)
+"""If one of these arises after the plan of a rollout, `TurnCheck` has already asked about the changed system."""
+
+_OF_NODE_IN_MAINTENANCE: Final = (HazardKind.CONSOLE_IN_USE, HazardKind.STOPPED_SERVICE, HazardKind.LOST_STORAGE)
+"""Once the rollout has touched a node, the other hazards are its own doing, or concern a node that is down."""
+
+
+class RolloutWork(Protocol):
+    """The part of `NodeWork` that says what has happened to a node so far."""
+
+    node: str
+    site: Site
+    record: NodeRecord
+    history: History
+    waits: int
+
+    def say_waiting(self, text: str) -> None: ...
+
+
+def usual_effects(steps: Collection[Step]) -> set[Effect]:
+    """Return the effects of the steps that run if nothing fails."""
+    return {step.effect for step in steps if not step.on_failure}
+
+
+async def read_storage_and_units(node: str, site: Site, timeout: float) -> None:
+    """Let monitoring read a node now. If that takes too long, its last reading stands."""
+    try:
+        async with asyncio.timeout(timeout):
+            await site.monitoring.read_system(node)
+    except TimeoutError:
+        check_skipped(node, f"the storage and units of {node}", f"it did not answer within {timeout:.0f} s")
+
+
+def _runs_users_command(step: Step) -> bool:
+    """Whether a step is a drain hook or the command of `reboot --run`."""
+    is_hook = step.effect is Effect.MOVES_WORK and not step.service
+    return is_hook or (step.effect is Effect.INTERRUPTS and step.phase is Phase.RUN)
+
+
+def _activates(step: Step) -> bool:
+    return step.effect is Effect.INTERRUPTS and step.phase is Phase.SWITCH
+
+
+def _missing_storage(state: NodeState) -> frozenset[str]:
+    finding = state.finding(STORAGE_MISSING)
+    return frozenset(() if finding is None else finding.parts)
+
+
+async def _with_present_disk(node: str, site: Site, paths: frozenset[str]) -> frozenset[str]:
+    """Return those mount points of fstab whose disk the node still has, so that its next boot will mount them."""
+    if not paths:
+        return paths
+    try:
+        host = site.hosts().system(node)
+        (fstab,) = await ask_apart(host, [FSTAB_ARGV])
+        entries = [entry for entry in parse_fstab(output_of(fstab)) if entry.path in paths]
+        return frozenset(entry.path for entry in entries) - await ask_absent_devices(host, entries)
+    except CommandError:
+        return frozenset()
+
+
+class RolloutHazards:
+    """Keeps the evidence for one node fresh, and tells the rollout's own effects from those of others."""
+
+    def __init__(self, work: RolloutWork) -> None:
+        self._work = work
+        self._read_at = time.monotonic()  # its plan has just read it
+        self._waits_at_last_check: int | None = None
+        self._commands_at_last_check = 0
+        self._excused_stops: frozenset[str] | None = None
+        self._excused_mounts: frozenset[str] = frozenset()
+
+    def is_due(self, step: Step, steps: Collection[Step]) -> bool:
+        """Whether the hazards must be checked before this step.
+
+        After an activation, the health gate judges the node, so only a wait expires the evidence. A service that is
+        stopped then may be the doing of the new system or of a person. The node is held, since we cannot tell.
+        """
+        if step.on_failure or step.effect not in _DISRUPTIONS:
+            return False
+        begun = self._begun(steps)
+        if any(each.effect is Effect.STOPS_MACHINE for each in begun):
+            return False
+        return self._work.waits != self._waits_at_last_check or not any(map(_activates, begun))
+
+    async def read(self, steps: Collection[Step], *, is_untouched: bool) -> list[Hazard]:
+        """Return the node's hazards. It is read first, unless that was just done and showed none."""
+        work = self._work
+        commands = sum(map(_runs_users_command, self._begun(steps)))
+        has_command_run = commands != self._commands_at_last_check
+        is_first_check = self._waits_at_last_check is None
+        is_outdated = time.monotonic() - self._read_at > RECENT
+        is_in_doubt = is_first_check and (not is_untouched or self.known(steps, is_untouched=is_untouched))
+        if is_outdated or has_command_run or is_in_doubt:
+            await self._read_node()
+        state = work.site.state(work.node)
+        if has_command_run:  # it may stop services and unmount their storage to prepare the reboot
+            self._excused_stops = frozenset(state.units_down.stopped)
+            self._excused_mounts = _missing_storage(state)
+        self._excused_mounts = await _with_present_disk(work.node, work.site, self._excused_mounts)
+        found = self.known(steps, is_untouched=is_untouched)
+        if self._excused_stops is None:  # from now on, our own cordon must not hide a newly stopped service
+            self._excused_stops = frozenset(state.units_down.stopped)
+        self._waits_at_last_check, self._commands_at_last_check = work.waits, commands
+        return found
+
+    def known(self, steps: Collection[Step], *, is_untouched: bool) -> list[Hazard]:
+        """Return the hazards that monitoring knows of now."""
+        site = self._work.site
+        state = site.state(self._work.node)
+        found = hazards_of(usual_effects(steps), state, site.failed(), excused_stops=self._excused_stops)
+        if is_untouched:
+            return [each for each in found if each.kind not in _OF_CHANGED_SYSTEM]
+        kinds = set(_OF_NODE_IN_MAINTENANCE)
+        if _missing_storage(state) <= self._excused_mounts and not state.finding(FILE_SYSTEM_FAILED):
+            kinds.remove(HazardKind.LOST_STORAGE)
+        return [each for each in found if each.kind in kinds]
+
+    def _begun(self, steps: Collection[Step]) -> list[Step]:
+        return [step for step in steps if self._work.history.begun(step.id)]
+
+    async def _read_node(self) -> None:
+        work = self._work
+        loop = asyncio.get_running_loop()
+        notice = loop.call_later(SLOW_READING, work.say_waiting, "waiting for a reading of its storage and units")
+        try:
+            await read_storage_and_units(work.node, work.site, READING_TIMEOUT)
+        finally:
+            notice.cancel()
+            work.say_waiting("")
+        self._read_at = time.monotonic()
