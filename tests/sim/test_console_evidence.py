@@ -79,6 +79,19 @@ def test_recover_after_a_crash_asks_before_a_downgrade(crash):
         assert (scene.until_it_ends_or_asks(number).error, scene.boots) == ("not-recovered", 1)
 
 
+def test_recover_that_began_for_a_crash_still_asks_after_a_restart_of_the_engine():
+    with scene_of(PLAIN) as scene:
+        break_default(scene)
+        panic(scene)
+        scene.story.wait(200)
+        number = scene.start("recover NODE")
+        scene.until_it_ends_or_asks(number)
+        scene.site.quick.stop_engine()
+        scene.site.quick.engine()
+        scene.story.wait(60)
+        assert (scene.until_it_ends_or_asks(number).answers, scene.boots) == (("downgrade", "stop"), 1), scene.told
+
+
 # A login after an alarming line
 
 
