@@ -25,7 +25,8 @@ from tests.support.updates import release
 POLL = 40.0
 """Seconds between two looks of an owner who is on duty."""
 
-COLLEAGUE = ClientId(99, "colleague", "cli")
+COLLEAGUE = ClientId(1_000_000, "colleague", "cli")
+"""No real client of a day gets this number. The end of one that did would take the console from the colleague."""
 
 OUTAGES = (200, 400, 1300, 1300, 4000)
 """Seconds. The longer ones outlast the patience of `recover`."""
