@@ -366,7 +366,7 @@ def _read_sel(command: Any) -> tuple[SelEntry, ...]:
     command.oem_init()
     handler = pyghmi_events.EventHandler(command.init_sdr(), command)
     # Its public method converts timestamps to local time as text; the records have the BMC's values.
-    records: list[dict[str, Any]] = _Bounded(SEL_RECORDS)
+    records: list[dict[str, Any]] = _LogRecords(SEL_RECORDS)
     with contextlib.suppress(_EnoughError):
         handler._fetch_entries(command, 0, records)
     return tuple(_sel_entry(record) for record in records)
@@ -384,6 +384,20 @@ class _Bounded(list[Any]):
     def append(self, item: Any) -> None:
         if len(self) >= self._limit:
             raise _EnoughError
+        super().append(item)
+
+
+class _LogRecords(_Bounded):
+    """Ends an event log whose records point back at an earlier one."""
+
+    def __init__(self, limit: int) -> None:
+        super().__init__(limit)
+        self._by_id: dict[object, object] = {}
+
+    def append(self, item: Any) -> None:
+        if self._by_id.get(item["record_id"]) == item:
+            raise _EnoughError
+        self._by_id[item["record_id"]] = item
         super().append(item)
 
 

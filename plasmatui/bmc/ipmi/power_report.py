@@ -98,7 +98,11 @@ class EventLog:
             return self._records
         answer = await self._optional(_GET_ENTRY, _entry_request(_FIRST))
         records: list[bytes] = []
+        seen: set[bytes] = set()
         while answer:
+            if answer[2:] in seen:
+                raise BmcError("rejected", "the event log points back at a record that was already read")
+            seen.add(answer[2:])
             records.append(answer[2:])
             following = int.from_bytes(answer[:2], "little")
             if following == _LAST:

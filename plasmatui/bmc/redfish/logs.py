@@ -143,7 +143,10 @@ async def _newest(http: RedfishHttp, path: str) -> list[Json]:
             break
         seen.add(following)
         page = (await http.get(following)).body
-        found += parse.parts(page, "Members")
+        members = parse.parts(page, "Members")
+        if members and members[-1] in found:  # the BMC ignores the page's number, and begins again
+            break
+        found += members
         following = parse.local(page.get("Members@odata.nextLink"))
     return found[:LOG_LIMIT] if newest_first else found[-LOG_LIMIT:]
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import struct
 import threading
 from collections.abc import Callable
@@ -115,10 +116,16 @@ async def test_time_stamps_before_the_clock_was_set_are_unknown() -> None:
     assert [entry.record for entry in entries] == [1, 2, 3]
 
 
+def endless_log() -> Callable[[bytes], Reply]:
+    """Return a handler of Get SEL Entry that always has a new record."""
+    times = itertools.count(1_700_000_000)
+    return lambda _: Reply(0, struct.pack("<H", 1) + event(1, next(times)))
+
+
 async def test_a_log_that_never_ends_is_cut(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(decoders, "SEL_RECORDS", 20)
     bmc = BadBmc()
-    bmc.table[10, 0x43] = lambda _data: Reply(0, struct.pack("<H", 1) + event(1, 1_700_000_000))
+    bmc.table[10, 0x43] = endless_log()
     assert len(await Helpers(bmc).sel()) == 20
 
 
@@ -197,7 +204,7 @@ async def test_a_reading_has_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(decoders, "HELPER_LIMIT", 0.2)
     monkeypatch.setattr(decoders, "COMMANDS", 10**9)
     bmc = BadBmc()
-    bmc.table[10, 0x43] = lambda _data: Reply(0, struct.pack("<H", 1) + event(1, 1_700_000_000))
+    bmc.table[10, 0x43] = endless_log()
     monkeypatch.setattr(decoders, "SEL_RECORDS", 10**9)
     with pytest.raises(BmcError, match="did not finish its event log") as caught:
         await Helpers(bmc).sel()

@@ -224,6 +224,21 @@ async def test_an_override_that_does_not_stick_reads_back_as_none() -> None:
         assert await bmc.boot_device() == BootDevice(Device.NONE)
 
 
+async def test_event_log_ends_at_a_record_that_was_already_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with LabRack(RackOptions(nodes=1)) as rack:
+        log = rack.machines["node01"].sel
+        for _ in range(3):
+            log.log(0x07, 0, b"\x01\xff\xff")
+        whole, usual = await rack.controller().sel(), type(log).get
+
+        def points_back(self: object, number: int) -> tuple[int, bytes]:
+            following, record = usual(self, number)
+            return whole[1].record if following == 0xFFFF else following, record
+
+        monkeypatch.setattr(type(log), "get", points_back)
+        assert await rack.controller().sel() == whole
+
+
 async def test_readings() -> None:
     async with LabRack(RackOptions(nodes=1, on=1, speed=200)) as rack:
         bmc = rack.controller()

@@ -112,5 +112,5 @@ async def test_a_log_whose_records_form_a_circle_is_refused():
     async def ask(_, __):
         return b"\x01\x00" + bytes(16)
 
-    with pytest.raises(BmcError, match="has more than"):
+    with pytest.raises(BmcError, match="already read"):
         await EventLog(ask).records()

@@ -42,6 +42,14 @@ async def test_logs_of_the_hardwares_events_become_one(stub: Stub, make: Make) -
     assert await events(make) == ["fan failed", "lid open", "fan replaced"]
 
 
+async def test_page_that_repeats_an_earlier_one_ends_the_log(stub: Stub, make: Make) -> None:
+    logs(stub, MANAGER, SEL_SEL=[at(1, "fan failed"), at(1, "fan failed")])
+    path = f"{MANAGER}/LogServices/SEL_SEL/Entries"
+    stub.resources[f"{path}?$skip=2"] = dict(stub.resources[path])
+    stub.resources[path]["Members@odata.nextLink"] = f"{path}?$skip=2"
+    assert await events(make) == ["fan failed", "fan failed"]
+
+
 async def test_an_empty_event_log_is_empty_whatever_else_is_logged(stub: Stub, make: Make) -> None:
     logs(stub, MANAGER, SEL_SEL=[], EventLog=[at(2, "login")])
     assert await events(make) == []
