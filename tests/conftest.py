@@ -21,6 +21,7 @@ from hypothesis.internal.conjecture import providers
 from plasmatui.base import logouts, masking
 from plasmatui.client import attach, connection
 from plasmatui.paths import EnginePaths
+from plasmatui.trace import private
 from tests.support import environment, processes
 
 environment.reset()
@@ -127,6 +128,7 @@ def private_directories(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.setattr(connection, "LOGIN_UID", Path(os.devnull))
     monkeypatch.setattr(logouts, "CGROUP", Path(os.devnull))
     monkeypatch.setattr(masking, "_known", masking._Known())
+    monkeypatch.setattr(private, "_known", private._Known())
     yield Path(made.name)
     if _is_untouched(made.name):
         _unused.append(made)

@@ -76,10 +76,11 @@ def add(secret: str) -> None:
 
 
 def forms_of(secret: bytes) -> frozenset[bytes]:
-    """Return a secret as it is, and as shells, URLs, JSON and base64 write it. Nothing if it is too short."""
+    """Return a secret as it is, and as shells, URLs, JSON, HTML and base64 write it. Nothing if it is too short."""
     if len(secret) < SHORTEST:
         return frozenset()
     import base64
+    import html
     import json
     from urllib.parse import quote
 
@@ -87,6 +88,8 @@ def forms_of(secret: bytes) -> frozenset[bytes]:
     forms = {secret, secret.replace(b"'", b"'\\''"), secret.replace(b"'", b"'\"'\"'")}
     forms |= {each.encode() for each in (quote(secret), quote(secret, safe=""), json.dumps(text)[1:-1])}
     forms |= {json.dumps(text, ensure_ascii=False)[1:-1].encode(errors="surrogateescape"), base64.b64encode(secret)}
+    escaped = (html.escape(text), html.escape(text).replace("&#x27;", "&#39;"), html.escape(text, quote=False))
+    forms |= {each.encode(errors="surrogateescape") for each in escaped}  # a BMC's error page may quote it
     if len(secret) >= _ENCODED:
         # Its base64 depends on how many bytes precede it. Only groups of three bytes that lie within it are certain.
         forms |= {base64.b64encode(secret[skip : len(secret) - (len(secret) - skip) % 3]) for skip in range(3)}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import operator
 import os
 import signal
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -54,10 +55,13 @@ class _UntilExit(asyncio.SubprocessProtocol):
         self.closed.set()
 
 
-async def failure_of(argv: Sequence[str], *, timeout: float, stdin: bytes = b"") -> str:
+async def failure_of(
+    argv: Sequence[str], *, timeout: float, stdin: bytes = b"", quote: Callable[[str, str], str] = operator.add
+) -> str:
     """Run a program. Return why it failed, with its last line, which is not cleaned. Return "" if it succeeded.
 
     Only its exit is awaited: it may leave a child that delivers a message, and keeps the output open.
+    `quote` joins our words and that line.
     """
     try:
         transport, program = await asyncio.get_running_loop().subprocess_exec(
@@ -81,7 +85,8 @@ async def failure_of(argv: Sequence[str], *, timeout: float, stdin: bytes = b"")
     if transport.get_returncode() == 0:
         return ""
     last = program.tail.decode(errors="replace").strip().splitlines()[-1:]
-    return ": ".join((f"{argv[0]} ended with status {transport.get_returncode()}{proxy_hint()}", *last))
+    ended = f"ended with status {transport.get_returncode()}{proxy_hint()}"
+    return f"{argv[0]} {quote(f'{ended}: ', last[0]) if last else ended}"
 
 
 async def run(

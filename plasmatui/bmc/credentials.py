@@ -34,7 +34,7 @@ async def reveal(secret: Secret) -> str:
         TimeoutError: it took more than `LIMIT` seconds.
     """
     if secret.literal is not None:
-        return secret.literal
+        return secret.reveal()  # it does not block, and has the secret masked
     fetches = _fetches.setdefault(asyncio.get_running_loop(), {})
     now = time.monotonic()
     for old in [each for each, fetch in fetches.items() if fetch.task.done() and now - fetch.begun > SHARED]:

@@ -19,6 +19,7 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import BmcState
 from plasmatui.model.words import BmcStatus, Power, PowerAction
 from plasmatui.text import clean_line
+from plasmatui.trace import surprises
 
 log = logging.getLogger(__name__)
 
@@ -195,6 +196,7 @@ class Member:
     def failed(self, error: BmcError, *, poll: bool = False) -> None:
         """Record that a call, a poll or its login failed. Errors that do not mean that the BMC is broken change
         nothing. An outage counts once."""
+        surprises.bmc_failed(self.node, error.message)
         if self._closed or self._standing() is not None or not (poll or error.id in BROKEN):
             return
         now = self._clock.mono()
@@ -334,6 +336,7 @@ class Member:
 
     def _power_unknown(self, error: BmcError) -> None:
         """Record that the BMC answers but does not report its power."""
+        surprises.bmc_failed(self.node, error.message)
         self._is_up(self._latency)
         self._change(message=clean_line(error.message))
         self.saw(Power.UNKNOWN, self._clock.mono())

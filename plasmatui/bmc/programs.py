@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import re
-import shlex
 import time
 import weakref
 from collections.abc import Callable, Mapping
@@ -22,7 +20,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
-from plasmatui.trace import traced
+from plasmatui.trace import private, traced
 
 LIMIT: Final = 30.0
 AT_ONCE: Final = 16
@@ -51,7 +49,7 @@ class ProgramPower:
         code, said = await self._run(self._commands.status)
         found = read_state(self._commands, code, said)
         if found is Power.UNKNOWN:
-            program = os.path.basename(self._commands.status[0])
+            program = private.program_name(self._commands.status)
             raise self._error(
                 "rejected", f"{program} does not report the power: {_shown(code, said)}; see is_on and is_off"
             )
@@ -138,12 +136,12 @@ class ProgramPower:
         if isinstance(action, PowerAction):
             command = getattr(commands, action) or (commands.cycle if action is PowerAction.RESET else ())
             if command or action is PowerAction.SOFT:
-                return shlex.join(command) or "(no command for soft)"
-            return f"{shlex.join(commands.off)}, wait until it is off, {shlex.join(commands.on)}"
+                return private.command(command) or "(no command for soft)"
+            return f"{private.command(commands.off)}, wait until it is off, {private.command(commands.on)}"
         if isinstance(action, BootDevice) and commands.bootdev:
-            return shlex.join(_with_device(commands.bootdev, action))
+            return private.command(_with_device(commands.bootdev, action))
         if action == "power":
-            return shlex.join(commands.status)
+            return private.command(commands.status)
         return self._bmc.describe(action) if self._bmc is not None else "(there is none to ask)"
 
     def _other(self, without: str) -> Controller:
@@ -157,11 +155,11 @@ class ProgramPower:
     async def _do(self, command: tuple[str, ...]) -> None:
         code, said = await self._run(command)
         if code:
-            raise self._error("rejected", f"{os.path.basename(command[0])} failed: {_shown(code, said)}")
+            raise self._error("rejected", f"{private.program_name(command)} failed: {_shown(code, said)}")
 
     async def _run(self, command: tuple[str, ...]) -> tuple[int, str]:
         """Run a program. Return its exit code and output."""
-        name = os.path.basename(command[0])
+        name = private.program_name(command)
         timeout = self.target.timeout or LIMIT
         turns = _turns.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(AT_ONCE))
         async with turns:
@@ -207,4 +205,6 @@ def _with_device(command: tuple[str, ...], boot: BootDevice) -> tuple[str, ...]:
 
 def _shown(code: int, said: str) -> str:
     lines = [line for line in said.splitlines() if line.strip()]
-    return f"code {code}{f', {clean_line(lines[-1], 200)}' if lines else ', without any output'}"
+    if not lines:
+        return f"code {code}, without any output"
+    return private.quote(f"code {code}, ", clean_line(lines[-1], 200))

@@ -4,6 +4,7 @@ in."""
 from __future__ import annotations
 
 import asyncio
+import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -15,6 +16,8 @@ import msgspec
 from plasmatui.base.tls import allow_old, unverified
 from plasmatui.bmc.controller import BmcTarget
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT
+from plasmatui.trace import traced
+from plasmatui.trace.recording import Keep, Record
 
 LIMIT: Final = 4.0
 TRIES: Final = 2
@@ -84,11 +87,14 @@ class RedfishService:
 
 async def redfish(host: str, port: int) -> RedfishService | None:
     """Return the Redfish service, if one answers. Its root can be read without a login (DSP0266, "Resource access")."""
-    try:
-        async with asyncio.timeout(LIMIT):
-            _, writer = await asyncio.open_connection(host, port)
-    except (OSError, TimeoutError):
-        return None
+    with Record("tcp", host, f"connect to port {port}", Keep.ALL) as record:
+        try:
+            async with asyncio.timeout(LIMIT):
+                _, writer = await asyncio.open_connection(host, port)
+        except OSError as error:
+            record.stages = (f"(no connection: {os.strerror(error.errno) if error.errno else 'timed out'})",)
+            return None
+        record.is_redundant = True
     writer.transport.abort()
     place = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     for scheme, key in (("https", _TLS), ("https", _OLD_TLS), ("http", _PLAIN)):
@@ -100,7 +106,7 @@ async def redfish(host: str, port: int) -> RedfishService | None:
                 asyncio.timeout(LIMIT),
                 httpx.AsyncClient(verify=context, trust_env=False, headers=_AS_IT_IS) as client,
             ):
-                body = await _root(client, f"{scheme}://{place}/redfish/v1")
+                body = await _root(client, host, f"{scheme}://{place}")
         except (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError):  # a timeout is an OSError
             continue
         if b"RedfishVersion" in body:
@@ -108,17 +114,21 @@ async def redfish(host: str, port: int) -> RedfishService | None:
     return None
 
 
-async def _root(client: httpx.AsyncClient, url: str) -> bytes:
+async def _root(client: httpx.AsyncClient, host: str, origin: str) -> bytes:
     """Read the service root. PiKVM has it only without the last slash. No redirect is followed to where it points."""
     body = b""
-    for end in ("/", ""):
-        async with client.stream("GET", url + end) as answer:
-            if answer.is_redirect:
-                continue
-            async for part in answer.aiter_raw():
-                body += part
-                if len(body) > _LONGEST:
-                    break
+    for path in ("/redfish/v1/", "/redfish/v1"):
+        with traced.redfish(host, "GET", path, None) as record:
+            record.stages = (f"(probe of {origin})",)
+            async with client.stream("GET", origin + path) as answer:
+                record.status, record.headers = answer.status_code, traced.headers(answer.headers)
+                if answer.is_redirect:
+                    continue
+                async for part in answer.aiter_raw():
+                    body += part
+                    record.answered(answer.status_code, body)
+                    if len(body) > _LONGEST:
+                        break
         break
     return body
 
@@ -132,7 +142,11 @@ def _object(body: bytes) -> Mapping[str, object]:
 
 async def ipmi(host: str, port: int) -> bool:
     """Whether IPMI answers."""
-    return (await _asked(host, port, _ASK)).startswith(_ANSWER)
+    with Record("ipmi", host, f"Get Channel Authentication Capabilities, to UDP port {port}", Keep.ALL) as record:
+        answer = await _asked(host, port, _ASK)
+        record.answered(None, answer)
+        record.stages = () if answer else ("(no answer)",)
+    return answer.startswith(_ANSWER)
 
 
 async def announced(host: str, port: int) -> int | None:

@@ -1,5 +1,4 @@
-"""`plasmatui bundle`: write an incident bundle of nodes or an operation, without secrets, for a ticket or for
-`replay`."""
+"""`plasmatui bundle`: write an incident bundle of nodes or an operation, for a ticket or for `replay`."""
 
 from __future__ import annotations
 
@@ -34,8 +33,9 @@ def bundle(settings: Settings, words: tuple[str, ...], output: Path, since: str 
     """Write logs, consoles and events to a directory.
 
     The bundle is about NODE..., or about the nodes of operation number OP. It contains server logs, consoles,
-    timelines, events, operations, recent requests with their answers, stack traces and versions, without secrets.
-    Attach it to a bug report. `plasmatui replay DIR` reads it.
+    timelines, events, operations, recent requests with their answers, stack traces and versions. Known secrets are
+    masked, and of your own commands only the program's name is included. Consoles, logs and notes can still be private,
+    so read its README.txt before you attach it to a bug report. `plasmatui replay DIR` reads it.
     """
     begin = moment_of("--since", since) if since else 0.0
     return run_async(

@@ -3,27 +3,64 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
 from plasmatui.cli.output import clean, note
+from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineError
 from plasmatui.model.access import role_of_request
 from plasmatui.model.exchange import AskTrace, Exchange, Exchanges, FollowTrace
-from plasmatui.trace.lines import exchange_text
+from plasmatui.trace.lines import Transcript
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Awaitable, Callable, Coroutine
 
     from plasmatui.client import EngineClient
     from plasmatui.model.wire import ReplyBody
 
+T = TypeVar("T")
 
-def print_exchange(exchange: Exchange) -> None:
-    if sys.stderr.isatty():
-        sys.stderr.write("\r\x1b[K")  # removes a line of progress
-    click.echo(exchange_text(exchange), err=True)
+
+def exchange_printer() -> Callable[[Exchange], None]:
+    """Return a function that prints exchanges as one transcript."""
+    transcript = Transcript()
+
+    def print_exchange(exchange: Exchange) -> None:
+        if sys.stderr.isatty():
+            sys.stderr.write("\r\x1b[K")  # removes a line of progress
+        click.echo(transcript.text(exchange), err=True)
+
+    return print_exchange
+
+
+def is_verbose() -> bool:
+    context = click.get_current_context(silent=True)
+    settings = None if context is None else context.find_object(Settings)
+    return settings is not None and settings.verbose
+
+
+def run_traced(work: Coroutine[Any, Any, T]) -> T:
+    """Run work that meets machines without an engine. With -v, print its exchanges."""
+    import asyncio
+
+    from plasmatui.trace import surprises
+
+    with surprises.without_bundles():
+        if not is_verbose():
+            return asyncio.run(work)
+        from plasmatui.offline.tracing import with_trace
+
+        return asyncio.run(with_trace(work, exchange_printer()))
+
+
+def advise_verbose(hint: str = "") -> str:
+    """Return the hint of an error that `run_traced` has led to, with the advice to add -v unless it was given."""
+    if is_verbose():
+        return hint
+    advice = "add -v to see the requests and their answers"
+    return f"{hint}, or {advice}" if hint else advice
 
 
 async def failed_exchanges(ask: Callable[[AskTrace], Awaitable[ReplyBody]], number: int) -> tuple[Exchange, ...]:
@@ -45,5 +82,5 @@ async def follow_trace(client: EngineClient) -> None:
     if not client.welcome.role.covers(needed):
         note(f"plasmatui: -v is ignored, because it needs the role {needed}")
         return
-    client.on_exchange = print_exchange
+    client.on_exchange = exchange_printer()
     await client.ask(FollowTrace())

@@ -229,10 +229,10 @@ def _words(setting: Setting, value: Any) -> list[str]:
     if isinstance(value, bool):
         return [option.names[0] if value or option.flags.startswith("--no-") else option.flags.split("/")[1]]
     values = value if isinstance(value, tuple) else (value,)
-    return [word for each in values for word in (option.names[0], _quoted(_plain(each)))]
+    return [word for each in values for word in (option.names[0], shell_word(_plain(each)))]
 
 
-def _quoted(text: str) -> str:
+def shell_word(text: str) -> str:
     """Quote for a shell. A command line is shown as one line, so control characters need the form `$'...'`."""
     if text.isprintable():
         return shlex.quote(text)

@@ -22,6 +22,7 @@ from plasmatui.inventory.machines import ConfigurationEntry
 from plasmatui.model.system import LockedFlake
 from plasmatui.nix.tools import OutputError
 from plasmatui.text import clean_line
+from plasmatui.trace import private
 
 T = TypeVar("T")
 
@@ -87,7 +88,7 @@ def location(inventory: Inventory, node: str) -> Location:
         ValueError: the inventory names no flake, or the host name is not valid.
     """
     own = inventory.configurations.get(values.host_name(node), ConfigurationEntry())
-    options = inventory.policy.nix_options
+    options = private.nix_options(inventory.policy.nix_options)
     if own.file:
         return Location(own.file, own.attribute, file=True, options=options)
     file = default_file(inventory)

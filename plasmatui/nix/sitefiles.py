@@ -17,6 +17,8 @@ from plasmatui.nix.placing import File, Files
 from plasmatui.nix.programs import run_local
 from plasmatui.nix.tools import tool_path
 from plasmatui.text import clean_line, last_lines
+from plasmatui.trace import private
+from plasmatui.trace.recording import withheld
 
 _IN_DIRECTORY: Final = ("sh", "-c", 'umask 022 && exec "$@"', "sh")
 
@@ -41,10 +43,12 @@ async def site_files(node: str, inventory: Inventory) -> Files:
     directory = Path(tempfile.mkdtemp(prefix="plasmatui-files-", dir=_memory()))
     try:
         env = {**os.environ, "PATH": tool_path(inventory)}
-        ran = await run_local((*_IN_DIRECTORY, *argv), env, keep, cwd=directory)
+        with withheld(f"install.files: {private.program_name(argv)}"):
+            ran = await run_local((*_IN_DIRECTORY, *argv), env, keep, cwd=directory)
         if ran.code != 0:
-            said = "".join(f": {line}" for line in last_lines(bytes(messages))[-1:])
-            raise SecretsError((f"`install.files`: {clean_line(argv[0], 200)} ended with code {ran.code}{said}",))
+            ended, lines = f"ended with code {ran.code}", last_lines(bytes(messages))
+            ended = private.quote(f"{ended}: ", lines[-1]) if lines else ended
+            raise SecretsError((f"`install.files`: {clean_line(argv[0], 200)} {ended}",))
         return await asyncio.to_thread(_read, directory, None)
     except CommandError as error:
         raise SecretsError((f"`install.files`: {error.message}",)) from error

@@ -8,9 +8,10 @@ from pathlib import Path
 
 from plasmatui.engine.bundle.bundles import BundleContent, write_bundle
 from plasmatui.engine.bundle.diagnostics import with_stored
-from plasmatui.engine.bundle.evidence import BEFORE, DAY, operations_of, prints_of
+from plasmatui.engine.bundle.evidence import BEFORE, DAY, operations_of, prints_of, withheld_from
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.operations.step_logs import OperationLogs
+from plasmatui.engine.trace import quotations
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
@@ -35,7 +36,8 @@ async def stored_bundle(
         nodes = tuple(row.node for row in found[0].nodes if row.node in inventory.nodes)
         since = since or found[0].begin - BEFORE
     since = since or time.time() - DAY
-    operations = await operations_of(journal, nodes, since) if journal else ()
+    known_since = quotations.load(paths.state)
+    operations = await operations_of(journal, nodes, since, known_since) if journal else ()
     content = BundleContent(
         nodes=tuple(inventory.nodes[node] for node in nodes),
         logs=(),
@@ -44,9 +46,12 @@ async def stored_bundle(
         events=(),
         operations=operations,
         prints=tuple([each async for each in prints_of(OperationLogs(paths.operations), operations)]),
-        left_out=(f"logs, consoles, events and BMCs, which need the engine: {why}",),
+        left_out=(
+            f"logs, consoles, events and BMCs, which need the engine: {why}",
+            *withheld_from(operations, known_since),
+        ),
     )
-    content = with_stored(content, since, paths)
+    content = with_stored(content, since, inventory, paths, known_since)
     redactor = await asyncio.to_thread(Redactor, inventory)
     files = write_bundle(Path(request.directory), content, redactor)
     return wire.BundleReply(request.directory, files, nodes, tuple(map(redactor.text, content.left_out)))

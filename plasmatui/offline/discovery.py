@@ -32,6 +32,7 @@ from plasmatui.offline.places import MOST as MOST
 from plasmatui.offline.places import NetworkError as NetworkError
 from plasmatui.offline.places import Place, host_and_port, resolve
 from plasmatui.offline.places import addresses as addresses
+from plasmatui.trace import surprises
 
 AT_ONCE: Final = 64
 PORTS: Final = {**DEFAULT_BMC_PORTS, "ssdp": 1900}
@@ -257,6 +258,7 @@ async def log_on(
         except SeveralSystemsError as error:
             others = [replace(each, system=system) for system in error.ids[:MOST_SYSTEMS]]
         except BmcError as error:
+            surprises.bmc_failed(each.address, error.message)
             refused += error.id == "bmc-auth"
             what = "its machine's data" if works else "the power state"
             told(f"{each.label} does not report {what} by {each.driver}: {error}")

@@ -1,4 +1,4 @@
-"""Records exchanges at the transports, and passes them to the engine. In other processes nothing is kept."""
+"""Records exchanges at the transports, and passes them to the engine or to `-v`. Otherwise nothing is kept."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ class Keep(Enum):
 
     ALL = auto()
     ERRORS = auto()  # the status, standard error, and why no answer came
+    REFUSAL = auto()  # all of an HTTP answer that is no success; of a success only the status
     STATUS = auto()
 
 
@@ -62,6 +63,10 @@ class Record(msgspec.Struct, gc=False):
     begin: float = 0.0
     end: float = 0.0
     count: int = 1
+    request_headers: tuple[tuple[str, str], ...] = ()
+    stages: tuple[str, ...] = ()
+    is_cut: bool = False
+    is_cancelled: bool = False
     is_redundant: bool = False
     is_warning: bool = False  # its problem also goes to the operation's log
 
@@ -71,10 +76,21 @@ class Record(msgspec.Struct, gc=False):
             self.request, self.body, self.keep = label, b"", Keep.STATUS
         return self
 
+    @property
+    def keeps_output(self) -> bool:
+        is_refused = self.status is not None and self.status >= 300
+        return self.keep is Keep.ALL or (self.keep is Keep.REFUSAL and is_refused)
+
+    @property
+    def has_error_status(self) -> bool:
+        if self.status is None:
+            return False
+        return self.status >= 300 if self.protocol in ("redfish", "http") else self.status != 0
+
     def answered(self, status: int | None, output: bytes = b"", errors: bytes = b"") -> None:
         self.status = status
         self.size = len(output)
-        if self.keep is Keep.ALL:
+        if self.keeps_output:
             self.output = output[:MAX_OUTPUT]
         if errors and self.keep is not Keep.STATUS:
             self.errors = errors[-MAX_ERRORS:]
@@ -82,7 +98,9 @@ class Record(msgspec.Struct, gc=False):
     def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
         if self.is_redundant or not _listeners:
             return
-        if error is not None:
+        if isinstance(error, asyncio.CancelledError):
+            self.is_cancelled = True
+        elif error is not None:
             self.problem = self._describe(error)
         self.end = time.time()
         self.cause = current_cause()
@@ -91,8 +109,6 @@ class Record(msgspec.Struct, gc=False):
         publish(self)
 
     def _describe(self, error: BaseException) -> str:
-        if isinstance(error, asyncio.CancelledError):
-            return "cancelled while waiting for the answer"
         name = type(error).__name__
         if self.keep is Keep.STATUS:  # the message may quote the request
             return name
@@ -144,6 +160,11 @@ def recent() -> list[Record]:
     return [
         each for each in reversed(_recent.copy()) if (each.cause.client, each.cause.operation, each.cause.node) == same
     ]
+
+
+def last_of(node: str) -> Record | None:
+    """Return a node's newest record, if it is among the last few of all."""
+    return next((each for each in reversed(_recent.copy()) if each.node == node), None)
 
 
 def warn(message: str) -> None:

@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import re
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Final
 
 from msgspec.structs import replace
@@ -16,6 +20,10 @@ _REQUEST: Final = 60
 _SEARCHED: Final = 4096
 _NOISE: Final = re.compile(r"^/\S*/| --extra-experimental-features '[^']*'")
 """What would fill a shortened command before it says anything."""
+_JUST_NOW: Final = 1.0
+"""Seconds within which an error follows the answer that has caused it."""
+
+_has_no_site: ContextVar[bool] = ContextVar("no site for a bundle", default=False)
 
 
 def excerpt(answer: bytes | str) -> str:
@@ -25,7 +33,19 @@ def excerpt(answer: bytes | str) -> str:
     return clean_line(" ".join(masked.split()), _EXCERPT) or "nothing"
 
 
+@contextmanager
+def without_bundles() -> Iterator[None]:
+    """Advise `-v` in the enclosed code, which runs before there is an inventory to make a bundle of."""
+    token = _has_no_site.set(True)
+    try:
+        yield
+    finally:
+        _has_no_site.reset(token)
+
+
 def how_to_report(node: str) -> str:
+    if _has_no_site.get():
+        return "To report this, attach what the command prints with -v"
     return f"To report this, run `plasmatui bundle {node or '@all'} -o report`"
 
 
@@ -51,6 +71,15 @@ def tolerated(node: str, request: str, message: str) -> None:
         if record.node == node and record.request.rstrip("/") == request.rstrip("/"):
             recording.publish(replace(record, problem=message, is_warning=True, count=1))
             return
+
+
+def bmc_failed(node: str, message: str) -> None:
+    """Mark the answer of a BMC that has just led to an error. A status alone is no mark, since many are routine."""
+    record = recording.last_of(node)
+    if record is None or record.protocol not in ("ipmi", "redfish") or time.time() - record.end > _JUST_NOW:
+        return
+    if record.has_error_status and not record.problem:
+        recording.publish(replace(record, problem=message, count=1))
 
 
 def check_skipped(node: str, check: str, reason: str) -> None:

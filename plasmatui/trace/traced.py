@@ -14,13 +14,10 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base.masking import STARS
+from plasmatui.trace import ipmi_names
+from plasmatui.trace.private import SECRET_NAME, WITHHELD
 from plasmatui.trace.recording import Keep, Record
-
-SECRET_NAME: Final = re.compile(
-    r"passw|passphrase|passcode|pwd|secret|token|credential|community|authorization|cookie|psk|key$|licensestring",
-    re.IGNORECASE,
-)
-"""Names of JSON properties whose values may be secret."""
 
 _PRIVATE_OUTPUT: Final = re.compile(
     r"""
@@ -47,6 +44,13 @@ _PUBLIC_API: Final = re.compile(
 _IPMI_SECRETS: Final = frozenset({(0x06, 0x47), (0x06, 0x56)})
 """Set User Password and Set Channel Security Keys (IPMI 2.0, sections 22.30 and 22.25)."""
 
+_PUBLIC_HEADERS: Final = frozenset({
+    "allow", "cache-control", "connection", "content-encoding", "content-length", "content-type", "date", "etag",
+    "if-match", "if-none-match", "keep-alive", "link", "location", "odata-version", "retry-after", "server",
+    "transfer-encoding", "www-authenticate",
+})  # fmt: skip
+"""Of other headers only the name is recorded, since a vendor may put a session into any of them."""
+
 
 def ssh(node: str, argv: Sequence[str], *, is_private: bool = False) -> Record:
     """`is_private`: the output is a stream of data, or the program has input, which it may echo."""
@@ -61,7 +65,7 @@ def local(argv: Sequence[str], *, node: str = "", is_private: bool = False) -> R
 
 
 def login(protocol: str, node: str) -> Record:
-    """Nothing of a login is recorded, except whether it worked and our own message if it did not."""
+    """Of a login, only its `stages` are recorded, whether it worked, and our own message if it did not."""
     return Record(protocol, node, "(login)", Keep.ERRORS)
 
 
@@ -77,6 +81,19 @@ def redfish(node: str, method: str, path: str, body: Mapping[str, object] | None
     if _has_secret(body):  # a refusal quotes the value
         return Record("redfish", node, f"{method} {path}", Keep.STATUS)
     return Record("redfish", node, f"{method} {path}", Keep.ALL, msgspec.json.encode(body))
+
+
+def redfish_login(node: str, path: str, username: str) -> Record:
+    """A refusal is recorded, since the password that it may quote is known. An accepted login has the token."""
+    body = msgspec.json.encode({"UserName": username, "Password": STARS})
+    return Record("redfish", node, f"POST {path}", Keep.REFUSAL, body)
+
+
+def headers(given: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
+    """Return HTTP headers as they may be recorded."""
+    return tuple(
+        (name.lower(), value if name.lower() in _PUBLIC_HEADERS else WITHHELD) for name, value in given.items()
+    )
 
 
 def service(
@@ -104,8 +121,10 @@ def _reads_private_file(command: str) -> bool:
 
 @lru_cache(maxsize=256)
 def _raw_command(netfn: int, command: int, data: bytes) -> str:
-    """Return the request as the arguments of ipmitool."""
-    return "raw 0x" + (bytes((netfn, command)) + data).hex(" ").replace(" ", " 0x")
+    """Return the request as the arguments of ipmitool, with its name as a comment."""
+    arguments = "raw 0x" + (bytes((netfn, command)) + data).hex(" ").replace(" ", " 0x")
+    name = ipmi_names.COMMANDS.get((netfn, command))
+    return f"{arguments}  # {name}" if name else arguments
 
 
 def _has_secret(body: Mapping[str, object]) -> bool:

@@ -1,11 +1,18 @@
 """The versions that `info` prints, and that a bundle records."""
 
+import os
 import platform
+import subprocess
 
 from plasmatui import __version__
 from plasmatui.model.protocol import PROTOCOL
+from plasmatui.text import clean_line, decode
 
 _PACKAGES = ("textual", "pyghmi", "httpx", "msgspec", "cryptography", "click", "asyncssh")
+_PROGRAMS = {"nix": ("nix", "--version"), "openssh": ("ssh", "-V")}
+
+PROGRAM_TIMEOUT = 5.0
+"""Seconds for a program to print its version, which takes milliseconds unless its file system hangs."""
 
 
 def installed_versions() -> dict[str, str]:
@@ -23,3 +30,26 @@ def installed_versions() -> dict[str, str]:
         except PackageNotFoundError:
             versions[package] = "not installed"
     return versions
+
+
+def program_versions(path: str) -> dict[str, str]:
+    """Return what nix and ssh say about their versions. `path`: where to search for them. Blocks."""
+    return {name: _version_of(argv, path) for name, argv in _PROGRAMS.items()}
+
+
+def _version_of(argv: tuple[str, ...], path: str) -> str:
+    try:
+        done = subprocess.run(
+            argv,
+            env=os.environ | {"PATH": path},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=PROGRAM_TIMEOUT,
+            check=False,
+        )
+    except FileNotFoundError:
+        return "not installed"
+    except (OSError, subprocess.TimeoutExpired):
+        return "unknown"
+    lines = decode(done.stdout or done.stderr).splitlines()
+    return clean_line(lines[0], 200) if lines and done.returncode == 0 else "unknown"

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import Final
 
@@ -13,6 +12,7 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.text import clean_line
+from plasmatui.trace import private
 from plasmatui.workloads.workload import Blocker, WorkloadError
 
 Run = Callable[[str, OwnCommand], Awaitable[None]]
@@ -79,7 +79,7 @@ class Hooks:
         own = self._hooks.get(hook)
         if own is None:
             return None
-        command = clean_line(shlex.join(placeholders.filled(own.command, self._nodes[node])))
+        command = clean_line(private.command(placeholders.filled(own.command, self._nodes[node])))
         out = hook == "drain"
         return Step(
             self._id(hook),

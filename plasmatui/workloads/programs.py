@@ -17,7 +17,7 @@ from plasmatui.model.command import CommandError, Completed, shown
 from plasmatui.nix.programs import run_local
 from plasmatui.nix.tools import tool_path
 from plasmatui.text import clean_line, last_lines
-from plasmatui.trace import surprises
+from plasmatui.trace import private, surprises
 from plasmatui.workloads.workload import Unreadable, WorkloadError
 
 if TYPE_CHECKING:
@@ -72,7 +72,8 @@ class Programs:
     def shown(self, *argv: str) -> str:
         """Return a call as a plan shows it."""
         via = ("ssh", self._service.workload.ssh[0]) if self._via else ()
-        return shlex.join((*via, *self._service.workload.wrapper, *argv))
+        parts = (shlex.join(via), private.command(self._service.workload.wrapper), shlex.join(argv))
+        return " ".join(filter(None, parts))
 
     async def output(self, *argv: str) -> bytes:
         """Return the output of a program that must succeed. Raises `WorkloadError`."""
@@ -100,6 +101,7 @@ class Programs:
             WorkloadError: it is missing, cannot be reached, timed out, or its answer is too long.
         """
         whole = (*self._service.workload.wrapper, *argv)
+        private.command(self._service.workload.wrapper)  # the trace and errors quote the whole call
         async with self._slots:
             done = await (self._over_ssh(whole, stdin) if self._via else self._here(whole, stdin))
         if done.status == _NOT_FOUND:

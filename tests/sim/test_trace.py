@@ -55,7 +55,7 @@ def test_verbose_prints_only_what_the_command_causes_and_polls_write_nothing():
         assert "completion code 0x00" in verbose.err
         assert "node02" not in verbose.err
         assert "chainfire: GET /health" in site.cli("-v", "health").err
-        assert "> raw 0x04 0x2d" in site.cli("sensors", "node01", "-v").err
+        assert re.search("> raw 0x04 0x2d .*# Get Sensor Reading", site.cli("sensors", "node01", "-v").err)
         remote = site.cli("ssh", "-y", "node[01-02]", "echo", "-v")
         assert "-v" in remote.out
         assert "exit status" not in remote.err
@@ -68,6 +68,25 @@ def test_verbose_prints_only_what_the_command_causes_and_polls_write_nothing():
         bmcs = json.loads((report / "versions.json").read_text())["bmcs"]
         assert "IPMI: firmware" in bmcs["node01"]
         assert any("firmware" in name.lower() for name in bmcs["node02"])
+
+
+@pytest.mark.parametrize(("node", "answer"), [("node01", "< RAKP 2"), ("node02", "HTTP 401")])
+def test_verbose_explains_a_remembered_failure_without_another_login(node, answer):
+    with quick_site(nodes=2, on=0, redfish=1, protocols=True) as site:
+        wrong = site.directory / "wrong"
+        wrong.write_text("Heron-41-quartz")
+        wrong.chmod(0o600)
+        site.inventory.write_text(re.sub("password: .*", f"password: {{file: {wrong}}}", site.inventory.read_text()))
+        site.engine()
+        site.do(asyncio.sleep(20))
+        for words in (("power", "status"), ("sensors",), ("power", "on", "-y"), ("health",)):
+            shown = site.cli(*words, node, "-v").err
+            headings = re.findall(rf"^\S+ {node} (?:ipmi|redfish).*", shown, re.MULTILINE)
+            assert headings, words
+            assert all(line.endswith("from an earlier attempt") for line in headings)
+            assert shown.count(answer) == 1
+            assert re.search(r"^  \* .*refuses", shown, re.MULTILINE)
+            assert "Heron" not in shown
 
 
 def test_unknown_power_state_is_explained_and_outlasts_later_polls(monkeypatch):

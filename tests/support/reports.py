@@ -9,7 +9,7 @@ import difflib
 import json
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -28,12 +28,16 @@ from plasmatui.trace import files
 
 REPORTS = Path(__file__).parents[1] / "data/reports"
 
+_NO_ANSWER = "`{0.request}` cannot be replayed, because no valid answer arrived: {0.problem}"
+_OF_TRANSFER = ("content-length", "content-encoding", "transfer-encoding")
+"""Headers that no longer fit a body that was unpacked and masked."""
+
 
 def _answers(trace: Path, node: str, protocol: str) -> dict[str, Exchange]:
     found = [each for each in files.read(trace) if (each.node, each.protocol) == (node, protocol)]
     assert found, f"{trace} has no {protocol} exchange with {node}"
     ordered = sorted(found, key=lambda each: (bool(each.problem), each.end))
-    return {each.request: each for each in ordered if each.status is not None}
+    return {each.request: each for each in ordered if each.status is not None or each.problem}
 
 
 class ReportedHost:
@@ -69,7 +73,7 @@ class ReportedHost:
         assert known, f"the trace has no answer to: {request}"
         found = self._answers[known[0]]
         assert not found.omitted, f"the output was not recorded; ask the reporter for that of: {request}"
-        assert found.status is not None
+        assert found.status is not None, _NO_ANSWER.format(found)
         return Completed(found.status, found.output.encode(), found.errors.encode())
 
 
@@ -78,22 +82,36 @@ def reported_bmc(trace: Path, node: str) -> RedfishController:
     answers = _answers(trace, node, "redfish")
     systems = [request.removeprefix("GET ") for request in answers if re.fullmatch(f"GET {SYSTEMS}/[^/]+/?", request)]
     # These are read once after the login, so an engine that has run for weeks may have dropped them.
-    defaults = {ROOT: {}, SYSTEMS: {"Members": [{"@odata.id": path} for path in systems]}}
+    logins = [request.removeprefix("POST ") for request in answers if re.fullmatch("POST .*/Sessions/?", request)]
+    root = {"Links": {"Sessions": {"@odata.id": logins[0]}}} if logins else {}
+    defaults = {ROOT: root, SYSTEMS: {"Members": [{"@odata.id": path} for path in systems]}}
 
     def respond(request: httpx.Request) -> httpx.Response:
         path = request.url.raw_path.decode()
-        if "/Sessions" in path:  # logins are never recorded
+        found = answers.get(f"{request.method} {path}")
+        if "/Sessions" in path and (found is None or found.status in (200, 201, 202)):  # its token is not recorded
             return _response(201, "", {"X-Auth-Token": "replayed"})
-        if found := answers.get(f"{request.method} {path}"):
-            assert found.status is not None
-            return _response(found.status, found.output, found.headers)
+        if found is not None:
+            assert found.status is not None, _NO_ANSWER.format(found)
+            return _response(found.status, found.output, found.headers, is_cut=found.is_cut)
         return _response(200, json.dumps(defaults[path]), {}) if path in defaults else _response(404, "", {})
 
-    target = BmcTarget(node, "redfish", "bmc.invalid", None, "replay", Secret(literal="replayed-login"))
+    target = BmcTarget(node, "redfish", "bmc.invalid", None, "admin", Secret(literal="replayed-login"))
     bmc = RedfishController(target, tls=TlsContexts())
     bmc._http._client = httpx.AsyncClient(transport=httpx.MockTransport(respond))
     return bmc
 
 
-def _response(status: int, body: str, headers: dict[str, str]) -> httpx.Response:
-    return httpx.Response(status, headers=headers, stream=httpx.ByteStream(body.encode()))
+class _CutStream(httpx.AsyncByteStream):
+    def __init__(self, data: bytes) -> None:
+        self._data = data
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        yield self._data
+        raise httpx.RemoteProtocolError("peer closed connection without sending complete message body")
+
+
+def _response(status: int, body: str, headers: dict[str, str], *, is_cut: bool = False) -> httpx.Response:
+    stream = _CutStream(body.encode()) if is_cut else httpx.ByteStream(body.encode())
+    kept = {name: value for name, value in headers.items() if name not in _OF_TRANSFER}
+    return httpx.Response(status, headers=kept, stream=stream)

@@ -27,6 +27,7 @@ from plasmatui.bmc.ipmi.sockets import Sockaddr
 from plasmatui.bmc.ipmi.sol import SolConsole
 from plasmatui.model.quirks import OPEN_SESSION_LEVEL
 from plasmatui.trace import traced
+from plasmatui.trace.recording import Record
 
 COMMAND_LIMIT: Final = 6.0
 """Seconds for one command with its retransmissions, unless the inventory sets `timeout`. Silence is not final: the
@@ -146,8 +147,8 @@ class IpmiController(IpmiRequests):
             self._lost("the session was lost")
             old = None
         try:
-            with traced.login("ipmi", self.target.node):
-                session = await self._log_on()
+            with traced.login("ipmi", self.target.node) as record:
+                session = await self._log_on(record)
         except BmcError as error:
             if old is not None and error.id != "bmc-unreachable":  # the BMC is there, perhaps without a free session
                 if await _answers(old):
@@ -169,7 +170,7 @@ class IpmiController(IpmiRequests):
         await self._leftover.end(session)
         return session
 
-    async def _log_on(self) -> Session:
+    async def _log_on(self, record: Record) -> Session:
         user, password, kg = await self._credentials()
         suites = (17, 3) if self.target.cipher_suite is None else (self.target.cipher_suite,)
         failed: LogonError | None = None
@@ -183,6 +184,8 @@ class IpmiController(IpmiRequests):
                 if error.id != "bmc-unreachable":
                     break
                 continue
+            finally:
+                record.stages += tuple(logon.stages)
             if self._closings != closings:
                 await session.close()
                 raise self._closing()

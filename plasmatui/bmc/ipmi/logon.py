@@ -20,10 +20,12 @@ from plasmatui.bmc.ipmi.rmcp import (
     APP,
     CIPHER_REFUSED,
     INVALID_FIELD,
+    LEVELS,
     NO_RESOURCES,
     USER,
     LogonError,
     refusal,
+    status_text,
 )
 
 _INVALID_SESSION: Final = 0x02
@@ -35,6 +37,9 @@ one."""
 _BY_NAME_ONLY: Final = 0x10
 _AES_CBC: Final = 1
 _AUTHENTICATION_CAPABILITIES: Final = 0x38
+_ANSWER_NAMES: Final = {packets.OPENED: "Open Session Response", packets.RAKP2: "RAKP 2", packets.RAKP4: "RAKP 4"}
+_MAX_STAGES: Final = 40
+"""A login that tries every cipher suite and privilege level has fewer messages."""
 
 
 class Logon:
@@ -47,6 +52,7 @@ class Logon:
         seal: protects the session's packets; None until the session is open.
         open_with_level: Open Session names the privilege level instead of asking for the highest. Most BMCs take
             both, and some only one (`model.quirks.OPEN_SESSION_LEVEL`). It is switched on when the BMC needs it.
+        stages: its messages in words, for the trace. Their bytes stay out: the password can be guessed from them.
     """
 
     def __init__(
@@ -76,6 +82,11 @@ class Logon:
         self._random = b""
         self._key = b""
         self._guid = b""
+        self.stages: list[str] = []
+
+    def _note(self, stage: str) -> None:
+        if len(self.stages) < _MAX_STAGES:
+            self.stages.append(stage)
 
     @property
     def suites(self) -> str:
@@ -98,6 +109,8 @@ class Logon:
         proposed = self._algorithms
         records = b"".join(bytes((kind, 0, 0, 8, number, 0, 0, 0)) for kind, number in enumerate(proposed))
         head = bytes((self._tag, self.privilege if self.open_with_level else 0, 0, 0))
+        level = LEVELS[self.privilege] if self.open_with_level else "highest available"
+        self._note(f"> Open Session Request: cipher suite {self.suite}, privilege {level}")
         return packets.plain(packets.OPEN, head + struct.pack("<I", self._client_id) + records)
 
     def again(self, heard: bool) -> bytes:
@@ -108,6 +121,7 @@ class Logon:
         if not heard and self._openings % 2:
             # It may speak IPMI 1.5 only. Do not ask in every login: it would take an eighth longer.
             question = packets.request(APP, _AUTHENTICATION_CAPABILITIES, 0, bytes((0x8E, self.privilege)))
+            self._note("> Get Channel Authentication Capabilities")
             return packets.plain_15(question)
         if heard and self._openings % _SILENT_OPENINGS == 0:
             return self._propose_next()
@@ -128,6 +142,8 @@ class Logon:
         """
         if kind == packets.IPMI_15 and self.opening:
             return self._version(payload)
+        if kind in _ANSWER_NAMES and len(payload) >= 2:
+            self._note(f"< {_ANSWER_NAMES[kind]}: {status_text(payload[1])}")
         if kind != self._expected or len(payload) < 2:
             return None
         # OpenBMC's refusals in RAKP carry tag 0 (phosphor-net-ipmid, command/rakp12.cpp).
@@ -146,6 +162,7 @@ class Logon:
         answer = packets.read_answer(payload)
         if answer is None or not answer.fits(APP, _AUTHENTICATION_CAPABILITIES, 0):
             return None
+        self._note(f"< Channel Authentication Capabilities: code 0x{answer.code:02x}, data {answer.data.hex(' ')}")
         # Table 22-15. Older BMCs refuse the bit that asks for IPMI 2.0.
         has_it = len(answer.data) > 3 and answer.data[1] & 0x80 and answer.data[3] & 0x02
         if answer.code == INVALID_FIELD or (answer.code == 0 and not has_it):
@@ -176,6 +193,7 @@ class Logon:
             return None
         self.bmc_id = int.from_bytes(payload[8:12], "little")
         self._random = os.urandom(16)
+        self._note(f"> RAKP 1: user {self._user.decode(errors='replace')}, privilege {LEVELS[self.privilege]}")
         return self._next(packets.RAKP1, self._random + self._who[:1] + bytes(2) + self._who[1:])
 
     def _not_opened(self, status: int) -> bytes:
@@ -216,11 +234,13 @@ class Logon:
             return hmac.compare_digest(expected, code[: len(expected)])
 
         if not proves(self._who[0]):
+            self._note("(the BMC has signed RAKP 2 with another password, or for another privilege)")
             if not self.open_with_level and any(map(proves, (_BY_NAME_ONLY, 0))):
                 self.open_with_level = True  # the password is right: it signed with the level of Open Session
                 return self.open()
             raise LogonError("bmc-auth", "refuses the password")
         self._key = mac(self._kg, self._random + theirs + self._who)
+        self._note("> RAKP 3")
         return self._next(packets.RAKP3, mac(self._password, theirs + client_id + self._who))
 
     def _rakp4(self, payload: bytes) -> None:

@@ -61,6 +61,12 @@ def code_text(netfn: int, command: int, code: int) -> str:
     return f"{text} (code 0x{code:02x})"
 
 
+def status_text(code: int) -> str:
+    """Return a status code of RMCP+ or RAKP in words."""
+    meaning = constants.rmcp_codes.get(code, "unknown") if code else "no error"
+    return f"status 0x{code:02x} ({meaning})"
+
+
 def refusal(code: int) -> LogonError:
     """Return the error for a login that the BMC refuses with this status code."""
     if code in NO_RESOURCES:

@@ -20,6 +20,7 @@ from plasmatui.base.masking import mask
 from plasmatui.base.proxies import direct_environment
 from plasmatui.bmc.controller import BmcError, Console
 from plasmatui.bmc.lines.stream import Stream
+from plasmatui.trace import private
 
 END_LIMIT: Final = 2.0
 """Seconds for a program to end after it was asked to."""
@@ -38,7 +39,7 @@ _starts: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore]
 
 class ProgramLine:
     def __init__(self, node: str, command: tuple[str, ...]) -> None:
-        self._where = f"{node}: console command {os.path.basename(command[0])}"
+        self._where = f"{node}: console command {private.program_name(command)}"
         self._command = command
 
     async def ready(self, waits: Callable[[str], None]) -> None:
@@ -100,7 +101,8 @@ class _ProgramConsole:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(REST_LIMIT):
                 await closed.wait()
-        self.stream.ended(f"ended with code {code}" if code >= 0 else f"was ended by signal {-code}")
+        why = f"ended with code {code}" if code >= 0 else f"was ended by signal {-code}"
+        self.stream.ended(why, is_private=True)
 
     def write(self, data: bytes) -> None:
         if self._writer is not None and not self.stream.over:

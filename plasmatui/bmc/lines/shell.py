@@ -14,6 +14,7 @@ from plasmatui.bmc.lines.stream import Stream
 from plasmatui.inventory.inventory import BmcConsole
 from plasmatui.model.command import CommandError
 from plasmatui.text import clean_line
+from plasmatui.trace import private
 
 PROMPT_LIMIT: Final = 8.0
 """Seconds to wait for a prompt after the login. Without a prompt, the login is the console itself."""
@@ -168,7 +169,9 @@ class _ShellConsole:
             refusals.append(refusal)
         if starts and len(refusals) == len(starts):
             held = next((each for each in refusals if re.search(r"\bin use\b", each)), "")
-            raise BmcError("sol-in-use" if held else "console-silent", f"{self.stream.where}: {held or refusals[0]}")
+            where, why = f"{self.stream.where}: ", held or refusals[0]
+            message = private.quote(where, why) if enter else where + why  # it quotes the user's shell line
+            raise BmcError("sol-in-use" if held else "console-silent", message)
 
     async def _enter(self, command: str, prompts: tuple[re.Pattern[bytes], ...], limit: float = PROMPT_LIMIT) -> str:
         """Type a command. Return its output up to the next prompt, or "" if no prompt came within the limit."""

@@ -9,6 +9,7 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.text import clean_line
+from plasmatui.trace import private
 
 GRACE: Final = 1.0
 """Seconds that a new stream must last to count as open. A server that refuses one usually prints why and closes it
@@ -39,14 +40,17 @@ class Stream:
             else:
                 self._early += data
 
-    def ended(self, why: str) -> None:
-        """Report that the other side closed the stream, with its last line, which often gives the reason."""
+    def ended(self, why: str, *, is_private: bool = False) -> None:
+        """Report that the other side closed the stream, with its last line, which often gives the reason.
+        `is_private`: a program of the user has printed that line."""
         if self.over:
             return
         self.over = True
         lines = [line for line in self._tail.decode(errors="replace").splitlines() if line.strip()]
-        said = f": {clean_line(lines[-1], 200)}" if lines else ""
-        message = f"{self.where} {why}{said}"
+        said = clean_line(lines[-1], 200) if lines else ""
+        if said:
+            why = private.quote(f"{why}: ", said) if is_private else f"{why}: {said}"
+        message = f"{self.where} {why}"
         held = _HELD.search(self._tail) is not None
         if self._opening is not None:
             self._opening.set_result(BmcError("sol-in-use" if held else "console-silent", message))

@@ -22,6 +22,7 @@ from typing import Final
 
 import httpx
 
+from plasmatui.base import masking
 from plasmatui.base.tls import causes
 from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeError
 from plasmatui.bmc.credentials import password_of
@@ -33,7 +34,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.quirks import IN_POST_MESSAGE, PASSWORD_CHANGE_MESSAGES, TEMPORARY_MESSAGES, TEMPORARY_STATUS
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises, traced
-from plasmatui.trace.recording import Keep, Record, withheld
+from plasmatui.trace.recording import Record, withheld
 
 PORT: Final = 443
 PLAIN_PORT: Final = 80
@@ -55,7 +56,6 @@ _HEADER_LIMIT: Final = 4096
 # Messages of h11 and httpcore for a closed connection. Their other protocol errors are real ones.
 _ENDED: Final = re.compile("Server disconnected|peer closed connection")
 _REDIRECTS: Final = frozenset({301, 302, 303, 307, 308})
-_TRACED_HEADERS: Final = frozenset({"allow", "etag", "location", "retry-after"})
 _NOT_OFFERED: Final = frozenset({404, 405, 501})
 # Message ids end with the same word in every registry and version. RAC0218 is from iDRAC.
 _LIMIT_IDS: Final = ("SessionLimitExceeded", "CreateLimitReachedForResource", "RAC0218")
@@ -118,7 +118,12 @@ class RefusedError(BmcError):
 
 
 class _DroppedError(Exception):
-    """The connection closed before the answer was complete."""
+    def __init__(self) -> None:
+        super().__init__("the connection closed before the answer was complete")
+
+
+class _Login(dict[str, object]):
+    """The body of the request that opens a session."""
 
 
 class RedfishHttp:
@@ -185,8 +190,8 @@ class RedfishHttp:
         return answer
 
     async def log_on(self) -> bool:
-        """Open a session, or join that of another machine with this BMC. If the service has no sessions, send HTTP
-        Basic authentication with every request. Return whether the login is new.
+        """Open a session, or join that of another machine with this BMC. If the service has no sessions, or they
+        are broken, send HTTP Basic authentication with every request. Return whether the login is new.
 
         Raises:
             BmcError: as `call`.
@@ -209,19 +214,32 @@ class RedfishHttp:
         service = parse.link(self.root, "SessionService")
         if service and not sessions:
             sessions = f"{service.rstrip('/')}/Sessions"
+        session_error: BmcError | None = None
         if sessions or not readable:
-            login = {"UserName": username, "Password": password}
+            login = _Login(UserName=username, Password=password)
             answer = await self._request("POST", sessions or SESSIONS, login, {})
             if self._accept(answer):
                 return True
             # A service that accepts the login but returns no token (DMTF's mock-up) needs the password each time.
+            # One that wants Basic authentication even for its root gives 401 before it has looked at this request.
             if answer.status >= 400 and answer.status not in _NOT_OFFERED and (readable or answer.status != 401):
-                raise self._login_error(answer)
+                session_error = self._login_error(answer)
+                if not _are_sessions_broken(answer, session_error):
+                    raise session_error
         auth = _basic(username, password)
         systems = parse.link(self.root, "Systems") or SYSTEMS
         answer = await self._request("GET", systems, None, auth)
         if answer.status >= 400:
-            raise self._login_error(answer)
+            error = self._login_error(answer)
+            if session_error is None:
+                raise error
+            if error.id != "bmc-auth":
+                raise session_error
+            # It counts as a refused password, so that retries cannot lock the account.
+            also = session_error.message.removeprefix(f"{self.where}: ")
+            raise type(error)(
+                error.id, f"{error.message.removesuffix('.')}. Its session service has failed, too: {also}"
+            )
         self._auth = auth
         return True
 
@@ -309,7 +327,12 @@ class RedfishHttp:
         body: Mapping[str, object] | None,
         headers: Mapping[str, str],
     ) -> Answer:
-        with traced.redfish(self._target.node, method, path, body) as record:
+        if isinstance(body, _Login):
+            record = traced.redfish_login(self._target.node, path, self._target.username)
+        else:
+            record = traced.redfish(self._target.node, method, path, body)
+        record.request_headers = traced.headers(headers)
+        with record:
             return await self._send(client, method, path, body, headers, record)
 
     async def _send(
@@ -326,7 +349,7 @@ class RedfishHttp:
             async with asyncio.timeout(self._timeout):
                 url = f"{self.scheme}://{self.host}:{self.port}{path}"
                 async with client.stream(method, url, json=body, headers=dict(headers)) as response:
-                    data = await self._read(response, what)
+                    data = await self._read(response, what, record)
         except TimeoutError:
             slow = f"{what}: timed out after {self._timeout:g} s; a slow BMC needs a longer `timeout`"
             raise BmcError("bmc-unreachable", slow) from None
@@ -342,9 +365,6 @@ class RedfishHttp:
                 )
             raise found from error
         self._answered = True
-        record.answered(response.status_code, data)
-        if record.keep is Keep.ALL:
-            record.headers = tuple(each for each in response.headers.items() if each[0] in _TRACED_HEADERS)
         answer = Answer(response.status_code, {}, response.headers)
         if not data or response.status_code in (204, 304):
             return answer
@@ -361,12 +381,24 @@ class RedfishHttp:
     async def _shown(self) -> str:
         return await shown_fingerprint(self._target.address, self.port, CONNECT_LIMIT, self._socket)
 
-    async def _read(self, response: httpx.Response, what: str) -> bytes:
+    async def _read(self, response: httpx.Response, what: str, record: Record) -> bytes:
+        """Return the body. Whatever has arrived is recorded, even if it is incomplete."""
+        data = bytearray()
+        record.is_cut = True
+        try:
+            record.is_cut = not await self._read_into(data, response, what)
+        finally:
+            record.answered(response.status_code, bytes(data))
+            if record.keeps_output:
+                record.headers = traced.headers(response.headers)
+        return bytes(data)
+
+    async def _read_into(self, data: bytearray, response: httpx.Response, what: str) -> bool:
+        """Return whether the body is complete."""
         encoding = response.headers.get("content-encoding", "identity").lower()
         if encoding not in ("identity", "gzip"):
             raise self._not_understood(f"{what}: the answer is compressed with {clean_line(encoding, 40)}")
         unpacker = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16) if encoding == "gzip" else None
-        data = bytearray()
         try:
             async for chunk in response.aiter_raw():
                 data += unpacker.decompress(chunk, BODY_LIMIT + 1 - len(data)) if unpacker else chunk
@@ -378,7 +410,8 @@ class RedfishHttp:
             # The status of an error is enough. iDRAC 8 cuts off its answer to an expired token (check_redfish 90).
             if response.status_code < 400:
                 raise
-        return bytes(data)
+            return False
+        return True
 
     # --- what went wrong ---------------------------------------------------------------------------------------
 
@@ -486,7 +519,8 @@ class RedfishHttp:
         unlicensed = answer.status == 403 and "licen" in f"{ids} {told}".lower()
         if (answer.status in (401, 403) and not unlicensed) or any(one.endswith(_AUTH_IDS) for one in ids):
             user = clean_line(self._target.username, 40)
-            return BmcError("bmc-auth", f"{self.where}: it refuses user {user} or the password{text}")
+            reason = f' ("{told}")' if told else ""  # after a colon, the trace would mask it as a password
+            return BmcError("bmc-auth", f"{self.where}: it refuses user {user} or the password{reason}")
         return self._refused(answer, "login")
 
     def _forget(self, *, expired: bool = True) -> bool:
@@ -495,8 +529,16 @@ class RedfishHttp:
         return session is not None and self._sessions.leave(self._target, session, expired=expired)
 
 
+def _are_sessions_broken(answer: Answer, error: BmcError) -> bool:
+    """Whether a login has failed for a reason other than the password or a busy BMC. After 401 or 403, Basic
+    authentication would double the tries of a wrong password."""
+    return answer.status not in (401, 403) and isinstance(error, RefusedError) and not error.temporary
+
+
 def _basic(username: str, password: str) -> dict[str, str]:
-    return {"Authorization": f"Basic {base64.b64encode(f'{username}:{password}'.encode()).decode()}"}
+    encoded = base64.b64encode(f"{username}:{password}".encode()).decode()
+    masking.add(encoded)  # a refusal may quote the header
+    return {"Authorization": f"Basic {encoded}"}
 
 
 def _retry_after(answer: Answer) -> float:

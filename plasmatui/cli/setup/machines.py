@@ -13,7 +13,6 @@ from ipaddress import ip_interface
 from pathlib import Path
 from typing import Final
 
-from plasmatui.cli.engine_link import run_async
 from plasmatui.cli.failure import FAILED, USAGE, Failure
 from plasmatui.cli.output import LiveLine, clean, note
 from plasmatui.cli.setup.domains import ask_domains, list_domains
@@ -29,6 +28,7 @@ from plasmatui.cli.site.discover import (
     without_shared_macs,
     working,
 )
+from plasmatui.cli.verbose import advise_verbose, run_traced
 from plasmatui.importing.files import read_source
 from plasmatui.importing.forms import machines_of_files
 from plasmatui.importing.join import domain_of, join
@@ -219,13 +219,14 @@ def _all_known(places: Sequence[Place], site: Inventory, answers: Answers) -> bo
 
 def _search(places: Sequence[Place], text: str, answers: Answers) -> tuple[Found, ...]:
     ports = PORTS | {"ipmi": answers.ipmi_port or PORTS["ipmi"], "redfish": answers.redfish_port or PORTS["redfish"]}
-    if not (found := run_async(find_bmcs(places, ports))):
+    if not (found := run_traced(find_bmcs(places, ports))):
         where = (
             f"UDP port {ports['ipmi']} (IPMI) or TCP {ports['redfish']} (Redfish). Write any other port as HOST:PORT"
         )
         if all(place.port for place in places):
             where = "that port, and an https:// address must have TLS"
-        raise ValueError(f"no BMC answers at {text}: this host must reach {where}")
+        advice = f". To learn why, {hint}" if (hint := advise_verbose()) else ""
+        raise ValueError(f"no BMC answers at {text}: this host must reach {where}{advice}")
     note(f"found {len(found)} {'BMC' if len(found) == 1 else 'BMCs'}")
     answered = {(each.address, port) for each in found for port in (None, each.port)}
     if silent := [str(place) for place in places if place.named and (place.host, place.port) not in answered]:
@@ -258,7 +259,7 @@ def _log_in(
         reasons: list[str] = []
         try:
             line.show("logging in")
-            described = run_async(log_on(found, user, password, reasons.append))
+            described = run_traced(log_on(found, user, password, reasons.append))
         finally:
             line.clear()
         for reason in reasons:
@@ -269,7 +270,7 @@ def _log_in(
         if not questions.interactive:
             if not all(each.failed for each in described):
                 return described, user, password
-            raise Failure(FAILED, f"{message}; nothing was written", "correct --user and --password")
+            raise Failure(FAILED, f"{message}; nothing was written", advise_verbose("correct --user and --password"))
         note(f"{message}. If each BMC has its own password, start again with a list that has them.")
         if not questions.confirm("Try another login?", default=True):
             return described, user, password

@@ -20,7 +20,7 @@ from plasmatui.cli.output import clean, coloured, note, print_json, result, tabl
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.ops_acts import cancel, hold, release, resume, retry
 from plasmatui.cli.show.ops_log import log
-from plasmatui.cli.verbose import failed_exchanges, print_exchange
+from plasmatui.cli.verbose import exchange_printer, failed_exchanges
 from plasmatui.model import wire
 from plasmatui.model.exchange import Exchange
 from plasmatui.model.operation import OperationRecord, OperationSummary
@@ -117,6 +117,7 @@ def show(settings: Settings, number: int, as_json: bool) -> int:
         print_json({"operation": operation_json(record, steps=True)})
     else:
         result(coloured(operation_lines(record)))
+    print_exchange = exchange_printer()
     for exchange in exchanges:
         print_exchange(exchange)
     return DONE

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 
 import click
 
-from plasmatui.cli.engine_link import require_writable, run_async
+from plasmatui.cli.engine_link import require_writable
 from plasmatui.cli.failure import FAILED, USAGE, Failure, code_of_results
 from plasmatui.cli.output import LiveLine, note, table, verbatim
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.site.imports import put_into
+from plasmatui.cli.verbose import advise_verbose, run_traced
 
 if TYPE_CHECKING:
     from plasmatui.importing.machine import Bmc, Machine
@@ -83,12 +84,12 @@ def discover(
     if outside and not public:
         raise Failure(USAGE, f"{outside} is a public address", "add --public if the network is yours")
     ports = PORTS | {"ipmi": ipmi_port or PORTS["ipmi"], "redfish": redfish_port or PORTS["redfish"]}
-    found = run_async(find_bmcs(hosts, ports, rate))
+    found = run_traced(find_bmcs(hosts, ports, rate))
     if not found:
-        raise Failure(FAILED, f"none of {len(hosts)} addresses answers as a BMC")
+        raise Failure(FAILED, f"none of {len(hosts)} addresses answers as a BMC", advise_verbose())
     answering = len(found)
     if user is not None:
-        found = run_async(log_on(found, user, Secret(env=PASSWORD), note))
+        found = run_traced(log_on(found, user, Secret(env=PASSWORD), note))
         found = working(found)
     show_bmcs(found)
     machines = [machine_of(each, user or "", Secret(env=PASSWORD) if user else None) for each in found]
@@ -124,9 +125,11 @@ async def find_bmcs(hosts: Sequence[str | Place], ports: dict[str, int], rate: i
 def working(found: Sequence[Found]) -> tuple[Found, ...]:
     """Return the BMCs that have worked after a login, and name the others. Raises Failure if none has."""
     if all(each.failed for each in found):
-        raise Failure(FAILED, "no BMC has reported its power state, so nothing was written")
+        raise Failure(FAILED, "no BMC has reported its power state, so nothing was written", advise_verbose())
     if failed := [each.label for each in found if each.failed]:
         note(f"warning: these failed, and are skipped: {', '.join(failed)}")
+        if advice := advise_verbose():
+            note(f"To learn why, {advice}.")
     return tuple(each for each in found if not each.failed)
 
 

@@ -1,4 +1,4 @@
-"""Incident bundles: a directory with all evidence about an incident on some nodes, without secrets.
+"""Incident bundles: a directory with all evidence about an incident on some nodes, for a bug report.
 
 The layout is the one that `plasmatui replay` reads: `bundle.yaml`, logs in their own formats with their original lines,
 consoles as raw bytes with a timing file. Beside them stand `events.json`, `timelines.json`, `operations.json` and what
@@ -18,6 +18,7 @@ from pathlib import Path
 import msgspec
 import yaml
 
+from plasmatui.engine.bundle.public_fields import public_json
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.trace.masked import masked
 from plasmatui.model.boot import BootTimeline
@@ -26,7 +27,7 @@ from plasmatui.model.exchange import Exchange
 from plasmatui.model.node import Node
 from plasmatui.model.operation import OperationRecord
 from plasmatui.trace.files import TRACE_FILE, encode
-from plasmatui.trace.lines import exchange_text
+from plasmatui.trace.lines import Transcript
 from plasmatui.trace.versions import installed_versions
 
 MANIFEST = "bundle.yaml"
@@ -34,17 +35,29 @@ MANIFEST = "bundle.yaml"
 _README = """\
 This is a plasmatui bundle. Review it before you share it.
 
-It contains host and user names, IP and MAC addresses, serial numbers, and paths.
-Known credentials, and text that looks like one, are replaced by stars. Logs, consoles and
-operation-*.log may hold others that a machine or your health check has printed.
+Withheld:
+- Known credentials, and text that looks like one, are replaced by stars.
+- Of the commands that you have configured or typed (power programs, hooks, actions, checks,
+  wrappers, --run), only the program's name is included, and none of their output.
+- Secret values of nix_options and of BIOS settings, and the journal lines that an error quotes.
+- In the trace: accepted logins, password changes, standard input, files and journals.
+
+These can still be private, and may hold a secret that plasmatui does not know:
+- Host and user names, IP and MAC addresses, serial numbers, paths and URLs.
+- Console output, and the logs of the boot servers.
+- Notes, the reasons for locks, and the help texts of actions.
+- Kernel parameters, and the command lines of transient units and of inhibitors.
+- What nix and a node's activation have printed, which may quote your configuration and a
+  failed unit's journal.
+- Errors that an older version of plasmatui has recorded, which may quote your commands.
 
 bundle.yaml       the nodes with their addresses, and what was skipped
-trace.txt         recent requests to nodes, BMCs, services and nix, with their answers
+trace.txt         recent requests to nodes, BMCs, services and nix, with their answers; * marks a failure
 trace.jsonl       the same, for tests
 stacks.txt        where plasmatui has failed internally, without any values
-versions.json     versions of plasmatui and its libraries; each BMC's model and firmware
+versions.json     versions of plasmatui, its libraries, nix and OpenSSH; each BMC's model and firmware
 operations.json   the operations on these nodes, and who ran them
-operation-*.log   what their steps have printed, unless they ran one of your commands or hooks
+operation-*.log   what their steps have printed
 events.json       what happened to the nodes
 timelines.json    their boots
 console-*         their serial consoles
@@ -79,7 +92,7 @@ class BundlePrint(msgspec.Struct, frozen=True):
 
 
 class BundleContent(msgspec.Struct, frozen=True):
-    """Contents of a bundle. `left_out`: what is missing because there was too much of it, in words."""
+    """Contents of a bundle. `left_out`: what is missing, in words. `programs`: their versions."""
 
     nodes: tuple[Node, ...]
     logs: tuple[BundleLog, ...]
@@ -92,6 +105,7 @@ class BundleContent(msgspec.Struct, frozen=True):
     exchanges: tuple[Exchange, ...] = ()
     stacks: str = ""
     bmcs: dict[str, dict[str, str]] = {}
+    programs: dict[str, str] = {}
 
 
 def write_bundle(directory: Path, content: BundleContent, redactor: Redactor) -> tuple[str, ...]:
@@ -117,10 +131,10 @@ def write_bundle(directory: Path, content: BundleContent, redactor: Redactor) ->
         writer.files.append({"path": raw, "format": "console", "node": console.node, "timing": timing})
     for each in content.prints:
         writer.file(f"operation-{each.operation}-{_plain(each.node)}.log", each.text.encode())
-    writer.json("events.json", content.events)
-    writer.json("timelines.json", content.timelines)
+    writer.json("events.json", map(public_json, content.events))
+    writer.json("timelines.json", map(public_json, content.timelines))
     if content.operations:
-        writer.json("operations.json", content.operations)
+        writer.json("operations.json", map(public_json, content.operations))
     _write_diagnostics(writer, content, redactor)
     nodes = {node.name: _identity(node) for node in content.nodes}
     left_out = {"left_out": list(content.left_out)} if content.left_out else {}
@@ -131,13 +145,14 @@ def write_bundle(directory: Path, content: BundleContent, redactor: Redactor) ->
 
 def _write_diagnostics(writer: _Writer, content: BundleContent, redactor: Redactor) -> None:
     writer.write("README.txt", _README.encode())
-    versions = redactor.tree({"versions": installed_versions(), "bmcs": content.bmcs})
+    versions = redactor.tree({"versions": installed_versions() | content.programs, "bmcs": public_json(content.bmcs)})
     writer.write("versions.json", json.dumps(versions, indent=1).encode() + b"\n")
     if content.stacks:
         writer.file("stacks.txt", content.stacks.encode())
     if exchanges := [masked(each, redactor) for each in content.exchanges]:
         writer.write(TRACE_FILE, encode(exchanges))
-        writer.write("trace.txt", "".join(f"{exchange_text(each)}\n" for each in exchanges).encode())
+        transcript = Transcript()
+        writer.write("trace.txt", "".join(f"{transcript.text(each)}\n" for each in exchanges).encode())
 
 
 def pack_bundle(content: BundleContent, redactor: Redactor) -> tuple[tuple[str, ...], tuple[bytes, ...]]:

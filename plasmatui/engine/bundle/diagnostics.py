@@ -1,4 +1,4 @@
-"""The part of a bundle that a maintainer needs: the trace, stack traces, and the BMCs' models and firmware."""
+"""The part of a bundle that a maintainer needs: the trace, stack traces, and the versions of BMCs and programs."""
 
 from __future__ import annotations
 
@@ -12,11 +12,14 @@ from plasmatui.engine.bundle.bundles import BundleContent
 from plasmatui.engine.bundle.stacks import stack_traces
 from plasmatui.engine.trace.keeper import TraceKeeper
 from plasmatui.engine.trace.masked import exchange_of
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.exchange import Exchange
+from plasmatui.nix.tools import tool_path
 from plasmatui.paths import EnginePaths
-from plasmatui.trace import files, traced
+from plasmatui.trace import files, private, traced
 from plasmatui.trace.recording import Record
+from plasmatui.trace.versions import program_versions
 
 BMC_TIMEOUT: Final = 10.0
 """Seconds for which a bundle waits for the BMCs, which may be the very thing that is broken."""
@@ -26,20 +29,28 @@ _DEVICE_ID: Final = traced.ipmi("", 0x06, 0x01, b"").request
 Query = Callable[[str, str], Awaitable[wire.NodeAnswer]]
 
 
-async def with_diagnostics(content: BundleContent, since: float, keeper: TraceKeeper, query: Query) -> BundleContent:
+async def with_diagnostics(
+    content: BundleContent, since: float, inventory: Inventory, keeper: TraceKeeper, query: Query
+) -> BundleContent:
     nodes = [node.name for node in content.nodes]
     before = keeper.records((*nodes, ""))  # the requests below may push some of them out
     bmcs = await asyncio.gather(*(_describe_bmc(node, keeper, query) for node in nodes))
     records = {id(record): record for record in (*before, *keeper.records(nodes))}
     await keeper.flush()
     content = replace(content, bmcs=dict(zip(nodes, bmcs, strict=True)))
-    return await asyncio.to_thread(with_stored, content, since, keeper.paths, map(exchange_of, records.values()))
+    recent = map(exchange_of, records.values())
+    return await asyncio.to_thread(with_stored, content, since, inventory, keeper.paths, keeper.known_since, recent)
 
 
 def with_stored(
-    content: BundleContent, since: float, paths: EnginePaths, recent: Iterable[Exchange] = ()
+    content: BundleContent,
+    since: float,
+    inventory: Inventory,
+    paths: EnginePaths,
+    known_since: float,
+    recent: Iterable[Exchange] = (),
 ) -> BundleContent:
-    """Add the stack traces, the stored exchanges, and the `recent` ones of a running engine."""
+    """Add versions, stack traces, the stored exchanges, and the `recent` ones of a running engine. Blocks."""
     nodes = {"", *(node.name for node in content.nodes)}
     found = [each for each in files.read(paths.state / files.TRACE_FILE) if each.node in nodes]
     steps = (
@@ -53,8 +64,19 @@ def with_stored(
             break
         found += files.read(path)
     unique = {(each.begin, each.node, each.request): each for each in (*found, *recent) if each.end >= since}
-    exchanges = tuple(unique[key] for key in sorted(unique))
-    return replace(content, exchanges=exchanges, stacks=stack_traces(paths.log, since), left_out=left_out)
+    return replace(
+        content,
+        exchanges=tuple(_without_unknown_arguments(unique[key], known_since) for key in sorted(unique)),
+        stacks=stack_traces(paths.log, since),
+        programs=program_versions(tool_path(inventory)),
+        left_out=left_out,
+    )
+
+
+def _without_unknown_arguments(exchange: Exchange, known_since: float) -> Exchange:
+    if exchange.end >= known_since or exchange.protocol not in ("local", "ssh") or exchange.request.startswith("("):
+        return exchange
+    return replace(exchange, request=private.without_arguments(exchange.request), errors="")
 
 
 async def _describe_bmc(node: str, keeper: TraceKeeper, query: Query) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import time
 from collections.abc import AsyncIterator, Iterable
@@ -13,7 +14,14 @@ from plasmatui import units
 from plasmatui.engine.boots.watch import WatchHub
 from plasmatui.engine.bundle.bundles import BundleConsole, BundleContent, BundleLog, BundlePrint
 from plasmatui.engine.bundle.diagnostics import Query, with_diagnostics
-from plasmatui.engine.bundle.own_output import own_steps, without_own_errors, without_own_output
+from plasmatui.engine.bundle.own_output import (
+    own_steps,
+    remember_typed,
+    without_arguments,
+    without_own_errors,
+    without_own_lines,
+    without_own_output,
+)
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.operations.step_logs import OperationLogs
 from plasmatui.engine.state.store import Store
@@ -81,7 +89,7 @@ class Collector:
             events += [line for line in told if line.wall >= since]
             if len(told) == EVENTS and told[-1].wall >= since:
                 left_out.append(f"{node}: events before the last {EVENTS}")
-        operations = await operations_of(self._journal, nodes, since)
+        operations = await operations_of(self._journal, nodes, since, self._trace.known_since)
         content = BundleContent(
             tuple(self._store.nodes[node] for node in nodes),
             tuple(log for log in logs if log.lines),
@@ -90,9 +98,9 @@ class Collector:
             without_own_errors(events, operations),
             operations,
             tuple([printed async for printed in prints_of(self._logs, operations)]),
-            tuple(left_out),
+            (*left_out, *withheld_from(operations, self._trace.known_since)),
         )
-        return await with_diagnostics(content, since, self._trace, self._query)
+        return await with_diagnostics(content, since, self._hub.inventory, self._trace, self._query)
 
     async def _of_consoles(
         self, nodes: tuple[str, ...], since: float, left_out: list[str]
@@ -105,26 +113,48 @@ class Collector:
                 yield BundleConsole(node, data, stamps)
 
 
-async def operations_of(journal: Journal, nodes: tuple[str, ...], since: float) -> tuple[OperationRecord, ...]:
-    """Return the operations that involve the nodes, without their parts for other nodes."""
+async def operations_of(
+    journal: Journal, nodes: tuple[str, ...], since: float, known_since: float
+) -> tuple[OperationRecord, ...]:
+    """Return the operations that involve the nodes, without their parts for other nodes. See `TraceKeeper` for
+    `known_since`."""
     found = []
     for record in await journal.operations(OPERATIONS, nodes=frozenset(nodes)):
+        remember_typed(record)  # later errors and events may name an older operation
         if record.nodes and (not record.end or record.end >= since):
             rows = tuple(without_own_output(record, row) for row in record.nodes)
+            if record.begin < known_since:
+                rows = tuple(map(without_arguments, rows))
             found.append(replace(record, nodes=rows, size=len(rows), tally=None))
     return tuple(found)
 
 
+def withheld_from(operations: tuple[OperationRecord, ...], known_since: float) -> tuple[str, ...]:
+    """Name the gaps in these operations and their logs, for `left_out`."""
+    gaps = []
+    with_own = [each.number for each in operations if any(own_steps(each, row) for row in each.nodes)]
+    if with_own:
+        gaps.append(f"the output of your own commands and hooks, in {_named(with_own)}")
+    if older := [each.number for each in operations if each.begin < known_since]:
+        gaps.append(f"the arguments of all commands in {_named(older)}, since it is unknown which were your own")
+    return tuple(gaps)
+
+
+def _named(numbers: list[int]) -> str:
+    word = "operation" if len(numbers) == 1 else "operations"
+    return f"{word} {', '.join(map(str, sorted(numbers)))}"
+
+
 async def prints_of(logs: OperationLogs, operations: tuple[OperationRecord, ...]) -> AsyncIterator[BundlePrint]:
     for record in operations:
-        for each in record.nodes:
-            if own_steps(record, each):
-                continue
+        for row in record.nodes:
             offset, text = 0, ""
-            while (page := await logs.read(record.number, each.node, offset))[1]:
+            while (page := await logs.read(record.number, row.node, offset))[1]:
                 offset, text = page[0], text + page[1]
             if text:
-                yield BundlePrint(record.number, each.node, text)
+                yield BundlePrint(
+                    record.number, row.node, await asyncio.to_thread(without_own_lines, text, record, row)
+                )
 
 
 async def _log(feed: LogFeed, nodes: Iterable[str], since: float, hub: WatchHub, left_out: list[str]) -> BundleLog:

@@ -1,7 +1,8 @@
-"""Keeps the output of the user's own commands out of a bundle. They may print a secret that masking does not know."""
+"""Keeps the steps that run the user's own commands, and what they print, out of a bundle."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 from typing import Final
 
@@ -9,12 +10,19 @@ from msgspec.structs import replace
 
 from plasmatui.model.event import EventLine
 from plasmatui.model.operation import NodeRecord, OperationRecord, RebootOrder, StepRecord
+from plasmatui.model.order import shell_word
+from plasmatui.model.orders.bmc import SetBiosOrder
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.step import Phase
 from plasmatui.model.words import StepResult
+from plasmatui.trace import private
 from plasmatui.workloads.hooks import STEP_PREFIX
 
 WITHHELD: Final = "your own command or hook did not succeed, and a bundle does not include its output"
+OUTPUT_WITHHELD: Final = "... the output of your own command or hook is withheld here"
+
+_ROUNDING: Final = 0.001
+"""A log has its times in milliseconds."""
 
 
 def own_steps(record: OperationRecord, row: NodeRecord) -> list[StepRecord]:
@@ -24,11 +32,28 @@ def own_steps(record: OperationRecord, row: NodeRecord) -> list[StepRecord]:
     return [step for step in begun if step.id.startswith(STEP_PREFIX) or (takes_command and step.phase is Phase.RUN)]
 
 
+def remember_typed(record: OperationRecord) -> None:
+    """Have the private parts of an operation's command line withheld, wherever that line is quoted."""
+    if isinstance(record.order, RebootOrder) and record.order.run:
+        private.quote("--run ", shell_word(record.order.run))
+    if isinstance(record.order, SetBiosOrder):
+        for name, _, value in (each.partition("=") for each in record.order.settings):
+            private.setting(name, value)
+            private.setting(name, value.replace("'", "'\"'\"'"))
+
+
 def without_own_output(record: OperationRecord, row: NodeRecord) -> NodeRecord:
     """The error of a failed command quotes its last lines."""
     own = own_steps(record, row)
     row = replace(row, steps=tuple(_without_output(step) if step in own else step for step in row.steps))
     return replace(row, message=WITHHELD, evidence=()) if any(map(_has_failed, own)) else row
+
+
+def without_arguments(row: NodeRecord) -> NodeRecord:
+    """Shorten all commands of a record for which it is no longer known which of them were the user's."""
+    return replace(
+        row, steps=tuple(replace(step, command=private.without_arguments(step.command)) for step in row.steps)
+    )
 
 
 def without_own_errors(events: Iterable[EventLine], operations: Iterable[OperationRecord]) -> tuple[EventLine, ...]:
@@ -42,6 +67,42 @@ def without_own_errors(events: Iterable[EventLine], operations: Iterable[Operati
     return tuple(
         replace(line, text=WITHHELD) if line.failed and (line.node, line.source) in failed else line for line in events
     )
+
+
+def without_own_lines(log: str, record: OperationRecord, row: NodeRecord) -> str:
+    """Return a node's log with one remark in place of each run of lines that the user's commands may have printed."""
+    own = own_steps(record, row)
+    ours = [step for step in row.steps if step not in own]
+    lines: list[str] = []
+    for line in log.splitlines():
+        stamp = line.partition(" ")[0]
+        if not any(_may_have_printed(step, _seconds(stamp), ours) for step in own):
+            lines.append(private.withhold(line))
+        elif not lines or not lines[-1].endswith(OUTPUT_WITHHELD):
+            lines.append(f"{stamp if _seconds(stamp) is not None else 0} {OUTPUT_WITHHELD}")
+    return "".join(f"{line}\n" for line in lines)
+
+
+def _may_have_printed(step: StepRecord, moment: float | None, ours: list[StepRecord]) -> bool:
+    if moment is None or _includes(step, moment):
+        return True
+    if moment > step.begin or any(_includes(each, moment) for each in ours):
+        return False
+    # A restarted engine replaces the record of an interrupted step, whose first output then lies between records.
+    # That was after our last change before it, since changes are not repeated.
+    changes = (each.end for each in ours if each.effect.changes and each.result is StepResult.DONE)
+    return moment >= max((end for end in changes if end <= step.begin), default=0.0)
+
+
+def _includes(step: StepRecord, moment: float) -> bool:
+    return step.begin - _ROUNDING <= moment <= (step.end or math.inf) + _ROUNDING
+
+
+def _seconds(stamp: str) -> float | None:
+    try:
+        return float(stamp)
+    except ValueError:
+        return None
 
 
 def _has_failed(step: StepRecord) -> bool:

@@ -157,7 +157,7 @@ class RequestHandler:
         self._control = control
         self._systems = systems
         self._marks = marks
-        self._trace = TraceRequests(trace)
+        self._trace = TraceRequests(trace, store)
         self._watch_requests = WatchRequests(
             store, watch, journal, Collector(watch, consoles, store, journal, logs, trace, bmcs.query), control
         )

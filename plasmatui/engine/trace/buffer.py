@@ -14,6 +14,7 @@ ANSWERS: Final = 3
 PER_NODE: Final = 1_000_000
 _OVERHEAD: Final = 600
 """Bytes of Python objects for a record with its key."""
+_HEADER_OVERHEAD: Final = 150
 
 _Request = tuple[str, str, bytes, int, str]
 
@@ -74,8 +75,9 @@ class Buffer:
 
 def size_of(record: Record) -> int:
     texts = len(record.request) + len(record.body) + len(record.problem)
-    for _, value in record.headers:
-        texts += len(value)
+    texts += sum(map(len, record.stages))
+    for name, value in (*record.headers, *record.request_headers):
+        texts += _HEADER_OVERHEAD + len(name) + len(value)
     return _OVERHEAD + texts + len(record.output) + len(record.errors)
 
 
@@ -85,4 +87,5 @@ def _is_same_answer(one: Record, other: Record) -> bool:
         and one.status == other.status
         and one.errors == other.errors
         and one.problem == other.problem
+        and one.is_cancelled == other.is_cancelled
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import Final
 
 from msgspec.structs import replace
@@ -11,11 +12,14 @@ from plasmatui.base import masking
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.model.exchange import Exchange
 from plasmatui.text import decode
+from plasmatui.trace.private import SECRET_NAME, withhold
 from plasmatui.trace.recording import MAX_ERRORS, MAX_OUTPUT, Record
-from plasmatui.trace.traced import SECRET_NAME
 
 _MARGIN: Final = 512
 """Characters that are dropped beside a cut, where half of a secret would not be recognised."""
+
+_JSON_PROPERTY: Final = re.compile(r'("([^"\\]{1,80})"\s*:\s*\[?\s*")((?:[^"\\]|\\.)+)')
+"""The name and the text of a property, in JSON that is damaged or cut off."""
 
 _BY_APPEARANCE: Final = Redactor(None)
 
@@ -37,7 +41,13 @@ def exchange_of(record: Record) -> Exchange:
         count=record.count,
         operation=record.cause.operation,
         step=record.cause.step,
+        request_headers=dict(record.request_headers),
+        stages=record.stages,
+        is_cut=record.is_cut,
+        is_cancelled=record.is_cancelled,
     )
+    if record.is_cut:
+        exchange = replace(exchange, output=_without_begun_secret(exchange.output))
     exchange = masked(exchange, _BY_APPEARANCE)
     if len(record.output) == MAX_OUTPUT:
         exchange = replace(exchange, output=exchange.output[:-_MARGIN], omitted=exchange.omitted + _MARGIN)
@@ -56,12 +66,22 @@ def masked(exchange: Exchange, redactor: Redactor) -> Exchange:
         errors=_text(exchange.errors, redactor),
         headers={name: _text(value, redactor) for name, value in exchange.headers.items()},
         problem=_text(exchange.problem, redactor),
+        request_headers={name: _text(value, redactor) for name, value in exchange.request_headers.items()},
+        stages=tuple(_text(stage, redactor) for stage in exchange.stages),
     )
+
+
+def _without_begun_secret(text: str) -> str:
+    """Mask the end of an answer that was cut off inside a known secret."""
+    forms = masking.forms()
+    begun = (size for form in forms for size in range(masking.SHORTEST, len(form)) if text.endswith(form[:size]))
+    size = max(begun, default=0)
+    return text[:-size] + masking.STARS if size else text
 
 
 def _text(text: str, redactor: Redactor) -> str:
     valid = text.encode(errors="replace").decode()  # JSON and file names can hold lone surrogates
-    return text and redactor.text(masking.mask(valid))
+    return text and redactor.text(masking.mask(withhold(valid)))
 
 
 def _hexadecimal(text: str, redactor: Redactor) -> str:
@@ -76,7 +96,11 @@ def _document(text: str, redactor: Redactor) -> str:
         value = json.loads(text, strict=False)
         return masking.mask(json.dumps(_value(value, redactor, is_secret=False), ensure_ascii=False))
     except (ValueError, RecursionError):
-        return _text(text, redactor)
+        return _text(_JSON_PROPERTY.sub(_masked_property, text), redactor)
+
+
+def _masked_property(found: re.Match[str]) -> str:
+    return found[1] + masking.STARS if SECRET_NAME.search(found[2]) else found[0]
 
 
 def _value(value: object, redactor: Redactor, *, is_secret: bool) -> object:

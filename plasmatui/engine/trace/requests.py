@@ -1,20 +1,36 @@
-"""Serves `-v`: pushes to a client the exchanges that it causes."""
+"""Serves `-v`: pushes to a client the exchanges that it causes, and those behind the failures that it is told of."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from plasmatui.engine.server.session import Session
+from plasmatui.engine.state.store import Store
 from plasmatui.engine.trace.keeper import TraceKeeper
 from plasmatui.engine.trace.masked import exchange_of
 from plasmatui.model import wire
+from plasmatui.model.checks import AskChecks
 from plasmatui.model.exchange import AskTrace, Exchanges, FollowTrace
 from plasmatui.trace import recording
 from plasmatui.trace.recording import MONITORING, Cause, Keep, Record
 
 _DONE_BY_MONITORING: Final = (wire.LookHealth, wire.LookSystems)
 """These requests only start a round of monitoring, and wait for it."""
+
+_ABOUT_ALL_PARTS: Final = (*_DONE_BY_MONITORING, AskChecks)
+_ABOUT_BMCS: Final = (*_ABOUT_ALL_PARTS, wire.Query, wire.PlanOrder, wire.ConsoleOpen)
+"""The answers to these requests repeat a failure that the engine remembers, instead of trying again."""
+
+_TO_BMC: Final = frozenset({"ipmi", "redfish"})
+_TO_POWER_PROGRAM: Final = frozenset({"local"})
+_TO_SYSTEM: Final = frozenset({"ssh"})
+
+
+def _nodes_named(body: wire.RequestBody) -> tuple[str, ...]:
+    return (body.node,) if isinstance(body, wire.ConsoleOpen) else getattr(body, "nodes", ())
 
 
 class _Follower:
@@ -23,10 +39,20 @@ class _Follower:
         self.awaited_rounds = 0
         self._session = session
         self._is_skipping = False
+        self._shown: set[tuple[str, str]] = set()  # nodes and protocols
 
     def __call__(self, record: Record) -> None:
-        if not self._has_caused(record.cause):
-            return
+        if self._has_caused(record.cause):
+            self._send(record, is_earlier=False)
+
+    def show_earlier(self, records: list[Record]) -> None:
+        """Send the exchanges of a failed attempt, unless the client has seen this or a later one."""
+        if not any((each.node, each.protocol) in self._shown for each in records):
+            for record in records:
+                self._send(record, is_earlier=True)
+
+    def _send(self, record: Record, *, is_earlier: bool) -> None:
+        self._shown.add((record.node, record.protocol))
         outbound = self._session.outbound
         was_skipping, self._is_skipping = self._is_skipping, outbound.full
         if self._is_skipping:
@@ -34,7 +60,7 @@ class _Follower:
                 return
             notice = "(exchanges are skipped here, because the output is read too slowly)"
             record = Record("local", "", notice, Keep.ALL, begin=record.end, end=record.end)
-        outbound.message(wire.encode(exchange_of(record)))
+        outbound.message(wire.encode(replace(exchange_of(record), is_earlier=is_earlier)))
 
     def _has_caused(self, cause: Cause) -> bool:
         if cause is MONITORING:
@@ -43,7 +69,8 @@ class _Follower:
 
 
 class TraceRequests:
-    def __init__(self, keeper: TraceKeeper) -> None:
+    def __init__(self, keeper: TraceKeeper, store: Store) -> None:
+        self._store = store
         self._keeper = keeper
         self._followers: dict[int, _Follower] = {}
         self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
@@ -65,11 +92,28 @@ class TraceRequests:
                 reply = await answer
             finally:
                 follower.awaited_rounds -= rounds
+                self._explain_failures(follower, body)
         if isinstance(reply, wire.OperationReply):
             follower.operations.add(reply.operation.number)
         elif isinstance(body, wire.ListOperations) and body.number:
             follower.operations.add(body.number)
         return reply
+
+    def _explain_failures(self, follower: _Follower, body: wire.RequestBody) -> None:
+        """No request is sent for this: another login with a refused password could lock the account."""
+        if not isinstance(body, _ABOUT_BMCS):
+            return
+        states = self._store.states
+        for node in filter(states.__contains__, _nodes_named(body) or states):
+            if states[node].bmc.finding:
+                follower.show_earlier(self._keeper.last_attempt(node, _TO_BMC))
+                follower.show_earlier(self._last_if_failed(node, _TO_POWER_PROGRAM))
+            if isinstance(body, _ABOUT_ALL_PARTS):
+                follower.show_earlier([each for each in self._last_if_failed(node, _TO_SYSTEM) if each.problem])
+
+    def _last_if_failed(self, node: str, protocols: frozenset[str]) -> list[Record]:
+        last = self._keeper.last_attempt(node, protocols)[-1:]
+        return [each for each in last if each.problem or each.has_error_status]
 
     def left(self, session: Session) -> None:
         if (follower := self._followers.pop(session.id.number, None)) is not None:

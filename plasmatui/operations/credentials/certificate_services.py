@@ -16,6 +16,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.text import clean_line
+from plasmatui.trace import private
 
 SYSTEMCTL_LIMIT: Final = 180.0
 RELOAD_LIMIT: Final = 15.0
@@ -172,7 +173,7 @@ async def _failed(work: NodeWork, service: str) -> NodeFailedError:
     unit = work.site.inventory().services[service].unit_name
     argv = ("journalctl", "--output=cat", "--lines=6", "--no-pager", f"--unit={unit}")
     output = (await system(work).run(argv, limit=SYSTEMCTL_LIMIT)).out.decode(errors="replace").splitlines()
-    lines = tuple(clean_line(line, 300) for line in output if line.strip())
+    lines = tuple(private.quote("", clean_line(line, 300)) for line in output if line.strip())
     return NodeFailedError("service-unhealthy", f"{work.node}: {service} failed to start", lines)
 
 

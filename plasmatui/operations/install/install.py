@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
-import shlex
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
@@ -54,6 +53,7 @@ from plasmatui.operations.runner.roles import services_of
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, installer_host
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.trace import private
 
 if TYPE_CHECKING:  # it imports cryptography, which is slow
     from plasmatui.nix.extrafiles import Source
@@ -85,7 +85,7 @@ def prepare_steps(node: str, site: Site) -> tuple[Step, ...]:
         Step(
             "check-secrets",
             "Check the secrets that are installed on the node",
-            shlex.join(site.inventory().install.command) or "local files",
+            private.command(site.inventory().install.command) or "local files",
             SECRETS_LIMIT,
         ),
     )

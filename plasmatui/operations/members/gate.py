@@ -41,6 +41,7 @@ from plasmatui.remote.units import Units, read_units
 from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
 from plasmatui.storage.presence import ask_absent_devices, read_presence
 from plasmatui.text import clean_line
+from plasmatui.trace import private
 from plasmatui.trace.recording import withheld
 
 INTERVAL: Final = 0.5
@@ -338,8 +339,11 @@ async def _own_check(work: NodeWork) -> str:
     with withheld("policy.check"):
         ran = await system(work).run(("sh", "-c", check), limit=CHECK_TIMEOUT)
     output = (ran.err.strip() or ran.out.strip()).decode(errors="replace").splitlines()
-    text = f"the check `{check}` exited with code {ran.status}{f': {output[-1]}' if output else ''}"
-    return clean_line(text, 300) if ran.status != 0 else await healthy(work)
+    if ran.status == 0:
+        return await healthy(work)
+    ended = f"exited with code {ran.status}"
+    ended = private.quote(f"{ended}: ", output[-1]) if output else ended
+    return clean_line(f"{private.quote('the check `', check)}` {ended}", 300)
 
 
 async def _failure(work: NodeWork, found: list[Problem], *, offers_ignore: bool) -> NodeFailedError:
@@ -361,7 +365,7 @@ async def _failure(work: NodeWork, found: list[Problem], *, offers_ignore: bool)
             output = (await system(work).run(argv, limit=QUERY_TIMEOUT)).out.decode(errors="replace")
             # systemd's own lines begin with the unit's name.
             lines = (line.removeprefix(f"{unit}: ") for line in output.splitlines()[-3:])
-            journal = [f"{subject}: {clean_line(line, 200)}" for line in lines]
+            journal = [private.quote(f"{subject}: ", clean_line(line, 200)) for line in lines]
     return NodeFailedError(found[0].id, summary, (*journal, *texts[3:])[:EVIDENCE])
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 
 import msgspec
 
@@ -21,6 +20,7 @@ from plasmatui.operations.runner.local_jobs import JobRun
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.text import LINE_LIMIT, clean_line
+from plasmatui.trace import private
 from plasmatui.workloads import hooks
 
 
@@ -39,7 +39,7 @@ def installed_steps(node: str, site: Site) -> tuple[Step, ...]:
 
 
 def _step(id_: str, text: str, own: OwnCommand, node: str, site: Site, *, disruptive: bool) -> Step:
-    command = clean_line(shlex.join(words_for(own, node, site.inventory())))
+    command = clean_line(private.command(words_for(own, node, site.inventory())))
     effect = Effect.INTERRUPTS if disruptive else Effect.HARMLESS
     proof = "it exits with status 0"
     return Step(id_, text, command, own.limit, proof=proof, delayed=disruptive, effect=effect, phase=Phase.RUN)
@@ -131,9 +131,9 @@ class OwnJob:
         _show(self._work, self._lines.finish())
         if code != 0:
             last = _last(self._job.tail())
-            output = f": {last[-1]}" if last else ""
             ended = f"exited with status {code}" if code is not None else "exited with an unknown status"
-            text = f"{self._work.node}: {self._words[0]} {ended}{proxy_hint()}{output}"
+            ended += proxy_hint()
+            text = f"{self._work.node}: {self._words[0]} {private.quote(f'{ended}: ', last[-1]) if last else ended}"
             raise NodeFailedError(self._failure, text, last)
 
 
@@ -170,7 +170,8 @@ async def healthy(work: NodeWork) -> str:
 async def try_command(work: NodeWork, own: OwnCommand) -> str:
     """Run a command once for the node. Return why it failed, or ""."""
     words = words_for(own, work.node, work.site.inventory())
-    return clean_line(await process.failure_of(words, timeout=own.limit), 400)
+    private.command(words)
+    return clean_line(await process.failure_of(words, timeout=own.limit, quote=private.quote), 400)
 
 
 def _last(output: bytes) -> tuple[str, ...]:

@@ -14,6 +14,7 @@ from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.text import clean_line
+from plasmatui.trace import private
 
 STOP_LIMIT: Final = 300.0
 START_LIMIT: Final = 300.0
@@ -129,5 +130,5 @@ async def wait_healthy(work: NodeWork, service: Service) -> None:
 async def _does_not_start(work: NodeWork, unit: str) -> NodeFailedError:
     argv = ("journalctl", "--output=cat", "--lines=6", "--no-pager", f"--unit={unit}")
     output = (await system(work).run(argv, limit=START_LIMIT)).out.decode(errors="replace").splitlines()
-    lines = tuple(clean_line(line, 300) for line in output if line.strip())
+    lines = tuple(private.quote("", clean_line(line, 300)) for line in output if line.strip())
     return NodeFailedError("service-unhealthy", f"{work.node}: {unit} failed to start", lines)

@@ -19,6 +19,7 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.trace import private
 
 PLAN_LIMIT = 20.0
 """Seconds that the plan waits for the present values."""
@@ -33,7 +34,7 @@ def _wanted(order: SetBiosOrder, node: str, site: Site) -> dict[str, str]:
 
 
 def _listed(settings: dict[str, str]) -> str:
-    return ", ".join(f"{name}={value}" for name, value in settings.items())
+    return ", ".join(private.setting(name, value) for name, value in settings.items())
 
 
 def steps(order: SetBiosOrder, node: str, site: Site) -> tuple[Step, ...]:

@@ -11,11 +11,13 @@ import pytest
 from plasmatui.bmc import protocols
 from plasmatui.bmc.protocols import RedfishService
 from plasmatui.cli.main import run
+from plasmatui.cli.verbose import run_traced
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import FruField
 from plasmatui.offline.discovery import MOST, REFUSALS, Found, NetworkError, addresses, described, log_on, search
 from plasmatui.sim.rack import Rack, RackOptions
+from plasmatui.trace import surprises
 
 
 def test_networks_ranges_and_addresses() -> None:
@@ -62,6 +64,31 @@ async def test_what_is_found_is_an_inventory(
     assert [entry.driver for entry in inventory.bmcs.values()] == ["ipmi", "redfish"]
     assert len(list(inventory.nodes.values())[1].macs) == 1
     assert list(inventory.bmcs.values())[1].verify_tls.startswith("sha256:")
+
+
+@pytest.mark.real_time
+async def test_refused_login_advises_verbose_which_shows_its_stages(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    async with Rack(RackOptions(nodes=1)) as rack:
+        entry = rack.nodes["node01"].entry
+        monkeypatch.setenv("PLASMATUI_BMC_PASSWORD", "Heron-41-quartz")
+        words = ["discover", f"{entry.address}:{entry.port}", "--user", "admin"]
+        assert await asyncio.to_thread(run, words) == 1
+        assert "add -v" in capsys.readouterr().err
+        assert await asyncio.to_thread(run, ["-v", *words]) == 1
+    err = capsys.readouterr().err
+    assert "> RAKP 1: user admin, privilege administrator\n  < RAKP 2: status 0x00" in err
+    assert "add -v" not in err
+    assert "Heron" not in err
+
+
+def test_error_before_there_is_an_inventory_does_not_ask_for_a_bundle() -> None:
+    async def advice() -> str:
+        return surprises.how_to_report("10.0.0.1")
+
+    assert run_traced(advice()).endswith("with -v")
+    assert "plasmatui bundle n1" in surprises.how_to_report("n1")
 
 
 def test_bmc_without_tls_is_named(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:

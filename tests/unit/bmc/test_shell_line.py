@@ -12,6 +12,7 @@ from plasmatui.bmc.lines.shell import Connect, ShellLine
 from plasmatui.inventory.inventory import BmcConsole
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.command import CommandError
+from plasmatui.trace import private
 from tests.unit.bmc.conftest import until
 
 
@@ -105,6 +106,13 @@ async def test_the_inventory_can_say_what_opens_it() -> None:
     bmc = Bmc("C220# ", {"scope sol": "C220 /sol # ", "connect host": "\r\nnode01 login: "})
     await opened(bmc, enter=("scope sol", "connect host"))
     assert bmc.commands == ["scope sol", "connect host"]
+
+
+async def test_refused_line_of_the_inventory_stays_out_of_a_bug_report() -> None:
+    bmc = Bmc("ts# ", {"connect 7 hunter2": "no such port\r\nts# "})
+    with pytest.raises(BmcError, match="hunter2: no such port") as caught:
+        await opened(bmc, enter=("connect 7 hunter2",))
+    assert "hunter2" not in private.withhold(caught.value.message)
 
 
 async def test_a_console_that_somebody_has_is_freed_only_when_asked() -> None:

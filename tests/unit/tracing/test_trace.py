@@ -1,5 +1,6 @@
 """What the trace keeps, and what it must not keep."""
 
+import asyncio
 import json
 import logging
 
@@ -19,8 +20,8 @@ from plasmatui.nix.mirrors import MD_ARGV
 from plasmatui.nix.running_network import NETWORK_ARGV
 from plasmatui.paths import engine_paths
 from plasmatui.remote.facts import FACTS_ARGV
-from plasmatui.trace import files, surprises, traced
-from plasmatui.trace.lines import exchange_text
+from plasmatui.trace import files, recording, surprises, traced
+from plasmatui.trace.lines import Transcript
 from plasmatui.trace.recording import MAX_OUTPUT, Cause, caused_by, withheld
 
 
@@ -88,7 +89,25 @@ def test_secret_is_masked_in_ipmi_data_and_at_a_cut():
 
 
 def test_printed_answer_has_no_control_sequences():
-    assert exchange_text(exchange_of(answered(traced.ssh("n1", ("ls",)), b"\x1b[2Jfile"))).endswith("  < file")
+    assert Transcript().text(exchange_of(answered(traced.ssh("n1", ("ls",)), b"\x1b[2Jfile"))).endswith("  < file")
+
+
+async def test_the_answer_behind_an_error_is_marked_and_neither_a_routine_refusal_nor_a_cancelled_poll():
+    transcript, lines = Transcript(), []
+
+    def listener(record):
+        lines.extend(transcript.text(exchange_of(record)).splitlines())
+
+    recording.subscribe(listener)
+    with pytest.raises(asyncio.CancelledError), traced.ipmi("n1", 0x00, 0x01, b""):
+        raise asyncio.CancelledError
+    answered(traced.ipmi("n1", 0x04, 0x2D, b"\x01"), b"", 0xCB)
+    answered(traced.ipmi("n1", 0x00, 0x02, b"\x01"), b"", 0xFF)
+    surprises.bmc_failed("n1", "it refuses")
+    recording.unsubscribe(listener)
+    assert "completion code 0xff (unspecified error)" in lines[-3]
+    assert lines[-2:] == ["  > raw 0x00 0x02 0x01  # Chassis Control", "  * it refuses"]
+    assert sum(line.startswith("  *") for line in lines) == 1
 
 
 def test_busy_nodes_and_frequent_requests_displace_nothing_else():

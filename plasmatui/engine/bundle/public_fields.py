@@ -1,0 +1,101 @@
+"""Turns records into the JSON of a bundle. A field that can hold text is left out unless it is listed here."""
+
+from __future__ import annotations
+
+import typing
+from collections.abc import Mapping
+from functools import cache
+from typing import Final
+
+import msgspec
+
+from plasmatui.model import boot, operation, system
+from plasmatui.model.bmc import BootDevice
+from plasmatui.model.disk_health import DiskHealth
+from plasmatui.model.event import EventLine
+from plasmatui.model.node import Finding
+from plasmatui.model.order import BaseOrder
+from plasmatui.model.orders.update import RollbackTarget
+from plasmatui.model.parts import ArrayStatus, Part
+from plasmatui.trace import private
+
+_PUBLIC: Final[Mapping[type, str]] = {
+    EventLine: "node source kind text",
+    boot.BootTimeline: "node outcome passphrase_prompt",
+    boot.StageSpan: "state",
+    boot.Evidence: "file text",
+    Finding: "id cause remedy evidence parts",
+    Part: "name label serial alias group source ending model detail",
+    ArrayStatus: "name evidence",
+    operation.OperationRecord: "by cli held program unknown engine overridden",
+    operation.NodeRecord: "node before after error message question answers evidence remedy meanings destroying",
+    operation.StepRecord: "id text command message progress service",
+    operation.Basis: "entry commands data bmc system use answers protocol running lock kept hazards",
+    operation.Origin: "client login",
+    operation.Tally: "nodes seconds",
+    operation.UnknownOrder: "word",
+    operation.NodeDisks: "node",
+    BaseOrder: (
+        "backup bmc busy directory ignore_units image leaders mac name netboot new nix_path off old passphrase "
+        "services settings snapshots unhealthy unneeded"
+    ),
+    BootDevice: "image",
+    RollbackTarget: "node system",
+    system.Disk: "name path model serial contents shared uuids",
+    DiskHealth: "device model serial reasons",
+    system.LockedFlake: "reference revision path directory unlocked copies",
+    system.Renewal: "replaces problem",
+    system.InputChange: "name",
+    system.Pin: "revision",
+}
+"""Texts of our own, names and paths. Where they quote a command of the user, `private.withhold` finds it. An order's
+`passphrase` only names a variable or a file."""
+
+_WITHHELD: Final[Mapping[type, str]] = {
+    operation.RebootOrder: "run",
+    operation.StepRecord: "value",  # whatever a step has found on the node
+}
+"""Fields whose keys were released, and whose values must not leave the site."""
+
+
+def public_json(value: object) -> object:
+    """Return a record as the types of JSON, with only what may leave the site."""
+    if isinstance(value, msgspec.Struct):
+        return _of_struct(value)
+    if isinstance(value, Mapping):
+        return {name: public_json(each) for name, each in value.items()}
+    if isinstance(value, tuple | list):
+        return [public_json(each) for each in value]
+    return private.withhold(value) if type(value) is str else msgspec.to_builtins(value)
+
+
+def _of_struct(record: msgspec.Struct) -> dict[str, object]:
+    kind = type(record)
+    unlisted, withheld = unlisted_fields(kind), _names(_WITHHELD, kind)
+    found: dict[str, object] = {}
+    for name, encoded in msgspec.to_builtins(record).items():
+        if name in withheld:
+            found[name] = encoded and private.WITHHELD
+        elif name == kind.__struct_config__.tag_field:
+            found[name] = encoded
+        elif name not in unlisted:
+            found[name] = public_json(getattr(record, name))
+    return found
+
+
+@cache
+def unlisted_fields(kind: type[msgspec.Struct]) -> frozenset[str]:
+    """Return the fields that can hold text, and that nobody has listed as public or as withheld."""
+    with_text = {name for name, hint in typing.get_type_hints(kind).items() if _can_hold_text(hint)}
+    return frozenset(with_text - _names(_PUBLIC, kind) - _names(_WITHHELD, kind))
+
+
+def _names(table: Mapping[type, str], kind: type) -> set[str]:
+    return {name for base in kind.__mro__ for name in table.get(base, "").split()}
+
+
+def _can_hold_text(hint: object) -> bool:
+    """A nested struct answers for its own fields."""
+    if arguments := typing.get_args(hint):
+        return any(map(_can_hold_text, arguments))
+    return hint in (str, bytes, object, typing.Any, dict, list, tuple, msgspec.Raw)

@@ -1,0 +1,49 @@
+"""Stores what `trace/private.py` remembers. Known secrets are masked, as in the journal beside it."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from plasmatui.base.files import write_atomic
+from plasmatui.base.masking import mask
+from plasmatui.trace import private
+from plasmatui.trace.private import Quotation
+
+QUOTATIONS_FILE: Final = "withheld.json"
+
+
+class _Stored(msgspec.Struct, frozen=True):
+    since: float
+    quotations: tuple[Quotation, ...]
+
+
+_DECODER: Final = msgspec.json.Decoder(_Stored)
+
+
+def load(state: Path) -> float:
+    """Remember the stored quotations. Return the time since which they are complete: now, if there are none."""
+    try:
+        stored = _DECODER.decode((state / QUOTATIONS_FILE).read_bytes())
+    except (OSError, msgspec.MsgspecError, UnicodeError):
+        return time.time()
+    private.remember(stored.quotations)
+    return stored.since
+
+
+def save(state: Path, since: float) -> None:
+    """Raises OSError. It then removes the file, since a stale one would claim to be complete."""
+    path = state / QUOTATIONS_FILE
+    stored = tuple(Quotation(_storable(each.before), _storable(each.text)) for each in private.quotations())
+    try:
+        write_atomic(path, msgspec.json.encode(_Stored(since, stored)), durable=False)
+    except OSError:
+        path.unlink(missing_ok=True)
+        raise
+
+
+def _storable(text: str) -> str:
+    return mask(text).encode(errors="replace").decode()  # arguments can hold lone surrogates

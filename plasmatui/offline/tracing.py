@@ -1,0 +1,25 @@
+"""`-v` for the commands that meet machines before there is an engine."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from plasmatui.engine.trace.masked import exchange_of
+from plasmatui.model.exchange import Exchange
+from plasmatui.trace import recording
+
+T = TypeVar("T")
+
+
+async def with_trace(work: Awaitable[T], show: Callable[[Exchange], None]) -> T:
+    """Await `work`, and pass each exchange of this process to `show`, masked as the engine masks it."""
+
+    def listener(record: recording.Record) -> None:
+        show(exchange_of(record))
+
+    recording.subscribe(listener)
+    try:
+        return await work
+    finally:
+        recording.unsubscribe(listener)

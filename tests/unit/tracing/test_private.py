@@ -1,0 +1,166 @@
+"""What a bug report shows of the user's own commands, and of our records."""
+
+import os
+import shlex
+
+import msgspec
+import pytest
+
+from plasmatui.base import masking
+from plasmatui.engine.bundle.own_output import OUTPUT_WITHHELD, without_arguments, without_own_lines
+from plasmatui.engine.bundle.public_fields import public_json, unlisted_fields
+from plasmatui.engine.trace import quotations
+from plasmatui.engine.trace.keeper import TraceKeeper
+from plasmatui.model.boot import BootTimeline
+from plasmatui.model.event import EventLine
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RebootOrder, StepRecord, UpdateOrder
+from plasmatui.model.step import Effect
+from plasmatui.model.words import OperationState, StepResult
+from plasmatui.paths import engine_paths
+from plasmatui.text import clean_line
+from plasmatui.trace import private
+from plasmatui.trace.versions import program_versions
+from tests.support import free_text
+
+PLUG = ("/opt/plugctl", "-u", "admin:hunter2", "on")
+
+
+def operation(*steps, order=None):
+    row = NodeRecord("n1", steps=steps)
+    return OperationRecord(1, order or UpdateOrder(), "ada", "", 1.0, OperationState.DONE, (row,), Pace()), row
+
+
+def step(name, begin, end, effect=Effect.LOOKS):
+    return StepRecord(name, name, f"{name} --all", begin, end, StepResult.DONE if end else None, effect=effect)
+
+
+def test_every_place_that_takes_text_is_classified():
+    """Add a new key to PRIVATE or PUBLIC. If it is a command, quote it only through `trace/private.py`."""
+    is_private, is_public = free_text.places(free_text.PRIVATE), free_text.places(free_text.PUBLIC)
+    assert is_private | is_public == free_text.places_with_text()
+    assert not is_private & is_public
+
+
+def test_command_is_quoted_whole_and_leaves_only_its_program():
+    line = private.command(PLUG)
+    assert line == shlex.join(PLUG)
+    assert private.withhold(f"{line}, wait; {line}") == "/opt/plugctl (withheld), wait; /opt/plugctl (withheld)"
+
+
+def test_our_command_with_the_same_program_stays_whole():
+    private.command(("ssh", "pdu", "outlet 3 on"))
+    assert private.withhold("ssh node01 systemctl reboot") == "ssh node01 systemctl reboot"
+
+
+@pytest.mark.parametrize(
+    "argv",
+    [
+        ("curl", "https://me:known-one@chat.example/hunter2"),
+        ("curl", "known-one", "hunter2"),
+        ("curl", "hunter2" * 30),
+        ("sh", "-c", "if true\n\tthen hunter2\nfi"),
+        ("sh", "-c", "\x1b[1mhunter2"),
+        ("/my tools/plug", "hunter2"),
+        ("curl https://chat.example/hunter2",),
+        ("TOKEN=hunter2", "notify"),
+    ],
+)
+def test_arguments_are_withheld_after_they_were_masked_cleaned_or_cut(argv):
+    masking.add("known-one")
+    line = private.command(argv)
+    for text in (line, clean_line(f"step: {line}", 100), private.program_name(argv)):
+        assert "hunter2" not in private.withhold(text)
+
+
+def test_only_secret_options_of_nix_are_withheld():
+    options = ("--option", "access-tokens", "a=1 b=2", "--option", "cores", "4", "--argstr", "apiKey", "k3y")
+    line = shlex.join(("nix", "build", *private.nix_options(options), ".#n1"))
+    expected = "nix build --option access-tokens (withheld) --option cores 4 --argstr apiKey (withheld) '.#n1'"
+    assert private.withhold(line) == expected
+
+
+async def test_quotations_outlive_the_engine(tmp_path, monkeypatch):
+    paths = engine_paths(tmp_path / "inventory.yaml")
+    paths.state.mkdir(parents=True)
+    keeper = TraceKeeper(paths, lambda *_: None)
+    keeper.start()
+    masking.add("known-one")
+    line = private.command(("plug", "known-one", *PLUG))
+    await keeper.close()
+    assert "known-one" not in (paths.state / quotations.QUOTATIONS_FILE).read_text()
+    monkeypatch.setattr(private, "_known", private._Known())
+    assert quotations.load(paths.state) == keeper.known_since
+    assert "hunter2" not in private.withhold(line)
+
+
+async def test_forgetting_quotations_moves_the_time_since_which_they_are_known(tmp_path, monkeypatch):
+    monkeypatch.setattr(private, "MAX_QUOTATIONS", 4)
+    keeper = TraceKeeper(engine_paths(tmp_path / "inventory.yaml"), lambda *_: None)
+    keeper.start()
+    keeper.known_since = 1.0
+    for number in range(4):
+        private.command(("plug", str(number)))
+    assert keeper.known_since == 1.0
+    private.command(("plug", "more"))
+    await keeper.close()
+    assert keeper.known_since > 1.0
+    assert len(private.quotations()) == 2
+
+
+def test_record_of_an_older_version_keeps_only_its_programs():
+    _, row = operation(step("plug", 1, 2))
+    assert without_arguments(row).steps[0].command == "plug (withheld)"
+
+
+def test_text_field_that_nobody_has_listed_is_left_out():
+    class Later(StepRecord, frozen=True):
+        environment: tuple[str, ...] = ("TOKEN=hunter2",)
+        attempts: int = 2
+
+    found = public_json(Later("id", "text", "command", 1.0))
+    assert "environment" not in found
+    assert (found["attempts"], found["command"]) == (2, "command")
+
+
+def test_every_present_field_of_a_record_is_listed():
+    """Released keys must stay. Decide about a new one in `engine/bundle/public_fields.py`."""
+    records = (OperationRecord, EventLine, BootTimeline)
+    _, structs = msgspec.json.schema_components(records)
+    kinds, pending = set(), list(msgspec.inspect.multi_type_info(records))
+    while pending:
+        info = pending.pop()
+        if isinstance(info, msgspec.inspect.StructType) and info.cls not in kinds:
+            kinds.add(info.cls)
+            pending += [field.type for field in info.fields]
+        pending += [getattr(info, name) for name in ("item_type", "value_type", "type") if hasattr(info, name)]
+        pending += getattr(info, "types", ())
+    assert len(kinds) == sum(each.get("type") == "object" for each in structs.values())
+    assert {kind.__name__: unlisted_fields(kind) for kind in kinds if unlisted_fields(kind)} == {}
+
+
+def test_released_keys_stay_where_their_values_are_withheld():
+    record, _ = operation(msgspec.structs.replace(step("a", 1, 2), value='"hunter2"'), order=RebootOrder(run="hunter2"))
+    expected = msgspec.json.encode(record).replace(b'\\"', b"").replace(b"hunter2", b"(withheld)")
+    assert msgspec.json.encode(public_json(record)) == expected
+
+
+@pytest.mark.parametrize(
+    ("steps", "kept"),
+    [
+        ((step("copy", 1, 2, Effect.HARMLESS), step("hook-drain", 3, 4), step("switch", 5, 6)), [1, 4, 5, 6, 7]),
+        ((step("copy", 1, 2, Effect.HARMLESS), step("hook-drain", 3, 0)), [1]),
+        # The hook printed at 3.5. Then the engine restarted, checked again, and attached to it.
+        ((step("copy", 1, 2, Effect.HARMLESS), step("check", 4, 5), step("hook-drain", 6, 7)), [1, 4, 7]),
+    ],
+)
+def test_log_loses_only_what_a_hook_may_have_printed(steps, kept):
+    log = "".join(f"{second}.500 line {second}\n" for second in range(1, 8))
+    lines = without_own_lines(log, *operation(*steps)).splitlines()
+    assert [int(line[-1]) for line in lines if " line " in line] == kept
+    assert any(line.endswith(OUTPUT_WITHHELD) for line in lines)
+
+
+def test_versions_of_programs(tmp_path):
+    (tmp_path / "ssh").write_text("#!/bin/sh\necho OpenSSH_9.2p1 >&2\n")
+    (tmp_path / "ssh").chmod(0o755)
+    assert program_versions(os.fspath(tmp_path)) == {"nix": "not installed", "openssh": "OpenSSH_9.2p1"}
