@@ -397,13 +397,15 @@ class CheckReplication(msgspec.Struct, frozen=True, tag="check-replication"):
 class AskJournal(msgspec.Struct, frozen=True, tag="journal"):
     """Read the newest journal lines of a service in the node's profile, including its first-boot unit. Reply:
     `Journal`; Problem "unsupported" for other services, or the reason why the node cannot be reached over SSH.
-    Without `service`, read the lines of `units`, or of all units if there are none."""
+    Without `service`, read the lines of `units`, or of all units if there are none.
+    `failed_runs`: read only the last messages of the run in which each of `units` has failed, as bare text."""
 
     node: str
     service: str = ""
     units: tuple[str, ...] = ()
     previous_boot: bool = False
     lines: int = 500
+    failed_runs: bool = False
 
 
 class AskShell(msgspec.Struct, frozen=True, tag="shell"):

@@ -98,11 +98,15 @@ def _parse_entry(line: str) -> tuple[object, object, float]:
         return None, None, 0.0
 
 
-def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
+def ending_matches(unit: str) -> tuple[str, ...]:
+    """Return the matches with which journalctl selects systemd's messages about the end of a unit's runs."""
     of_unit = ("_PID=1", f"UNIT={unit}")
-    matches = (*of_unit, f"MESSAGE_ID={ENDED_WELL}", "+", *of_unit, f"MESSAGE_ID={ENDED_BADLY}")
+    return (*of_unit, f"MESSAGE_ID={ENDED_WELL}", "+", *of_unit, f"MESSAGE_ID={ENDED_BADLY}")
+
+
+def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
     shown = ("--quiet", "--no-pager", "--output=json", "--output-fields=MESSAGE_ID,UNIT_RESULT")
-    return ("journalctl", *shown, "--boot", f"--lines={min(runs, _MAX_RUNS)}", *options, *matches)
+    return ("journalctl", *shown, "--boot", f"--lines={min(runs, _MAX_RUNS)}", *options, *ending_matches(unit))
 
 
 async def ask_endings(

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
+import math
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.answers import Journal
 from plasmatui.model.command import Completed
-from plasmatui.text import clean_line
+from plasmatui.text import ELLIPSIS, clean_line
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -18,29 +22,139 @@ MAX_LINE_LENGTH: Final = 1000
 MAX_BYTES: Final = 512 * 1024
 TIMEOUT: Final = 20.0
 
+_KEPT_END: Final = 300
+"""Characters that a long line keeps of its end, where an error follows a progress meter."""
+
 NOT_ALLOWED: Final = (
     "The SSH user may not read the system journal. Add it to the group systemd-journal, or set `ssh.sudo`."
 )
 _LACKS_PERMISSION: Final = re.compile(rb"insufficient permissions|not seeing messages from")
 """journalctl fails with the first if it can open no file. With the second, it succeeds and shows the user's own."""
 
+_AS_TEXT: Final = ("--output=short-iso", "--all", "--no-pager")
+"""Without `--all`, a message with a carriage return or in Latin-1 is printed as "[158B blob data]"."""
 
-async def read_journal(host: Host, units: Sequence[str], lines: int, *, previous_boot: bool = False) -> Journal:
-    """Without `units`, read the whole journal. Raises `CommandError`."""
-    options = [f"--unit={unit}" for unit in units]
-    if previous_boot:
-        options.append("--boot=-1")
+# This runs on the node, because our own calls can outnumber all other entries by thousands.
+# - Only the entry that names a command has our mark. Its continuations and PAM's entries share its process id.
+# - The further lines of an entry are indented.
+# - The spare entries let the oldest call be recognised, although its PAM entries come first.
+# - In reverse order, journalctl's separator names the earlier boot, which would read as the later one.
+_WITHOUT_OWN_SUDO: Final = r"""
+/^-- Boot / { $0 = "-- Reboot --" }
+/^[^ ]/ { n++; kept++; call = $3 ~ /^sudo\[/ ? $3 : ""; if (call) entries[call] = entries[call] " " n }
+{ text[n] = text[n] $0 "\n" }
+call && /; COMMAND=/ && !/\(command continued\)/ {
+    if ($4 == user && /PLASMATUI_RUN=/) {
+        kept -= split(entries[call], own)
+        for (i in own) delete text[own[i]]
+    }
+    delete entries[call]
+}
+kept > wanted + 50 { exit }
+END { while (n) printf "%s", text[n--] }
+"""
+_WHOLE_JOURNAL: Final = (
+    'wanted=$1 filter=$2; shift 2; journalctl --reverse --lines=100000 "$@" | '
+    'LC_ALL=C awk -v user="${SUDO_USER:-$USER}" -v wanted="$wanted" "$filter"'
+)
+
+
+class JournalReader:
+    """Runs journalctl on a node, with sudo only once the login has proved unable to read the journal.
+
+    Attributes:
+        problem: why the first incomplete answer lacks lines, or "".
+    """
+
+    def __init__(self, host: Host) -> None:
+        self.problem = ""
+        self._host = host
+        self._needs_sudo = False
+
+    async def read(self, argv_for: Callable[[int], Sequence[str]], entries: int) -> list[str]:
+        """Return the raw lines of the command for so many entries, or for fewer if they are too large.
+
+        Raises:
+            CommandError: as `Host.run`.
+        """
+        result = await self._run(argv_for(entries))
+        while result.left_out and entries > 1:
+            entries = max(1, entries // 8)
+            result = await self._run(argv_for(entries))
+        self.problem = self.problem or _problem(result)
+        lines = result.out.decode(errors="replace").split("\n")
+        return [line for line in lines if line and line != "-- No entries --"]
+
+    async def _run(self, argv: Sequence[str]) -> Completed:
+        if not self._needs_sudo:
+            result = await self._host.run(argv, limit=TIMEOUT, most=MAX_BYTES, sudo=False)
+            if not _LACKS_PERMISSION.search(result.err):
+                return result
+            self._needs_sudo = True
+        return await self._host.run(argv, limit=TIMEOUT, most=MAX_BYTES)
+
+
+async def read_journal(
+    host: Host, groups: Sequence[Sequence[str]], lines: int, *, previous_boot: bool = False
+) -> Journal:
+    """Read the lines of some groups of units, each with an equal share. Without any, read the whole journal.
+
+    Raises:
+        CommandError: as `Host.run`.
+    """
+    reader = JournalReader(host)
+    options = (*_AS_TEXT, "--boot=-1") if previous_boot else _AS_TEXT
     lines = max(1, min(lines, MAX_LINES))
-    while True:
-        argv = ("journalctl", "--output=short-iso", f"--lines={lines}", "--no-pager", *options)
-        result = await host.run(argv, limit=TIMEOUT, most=MAX_BYTES)
-        if not result.left_out or lines == 1:
-            break
-        lines = max(1, lines // 8)  # the size limit has cut off the newest entries
-    output = result.out.decode(errors="replace").split("\n")
-    entries = [line for line in output if line and line != "-- No entries --"]
-    cleaned = tuple(clean_line(line, MAX_LINE_LENGTH) for line in entries[-MAX_LINES:])
-    return Journal(tuple(units), cleaned, _problem(result))
+    if groups:
+        share = max(1, lines // len(groups))
+        found = _merge_by_time([await _read_units(reader, units, share, options) for units in groups])
+    else:
+        found = await _read_whole_journal(reader, lines, options)
+    units = tuple(unit for group in groups for unit in group)
+    return Journal(units, tuple(map(shown_line, found)), reader.problem)
+
+
+async def _read_units(reader: JournalReader, units: Sequence[str], lines: int, options: Sequence[str]) -> list[str]:
+    selection = [f"--unit={unit}" for unit in units]
+    found = await reader.read(lambda count: ("journalctl", *options, f"--lines={count}", *selection), lines)
+    return found[-lines:]
+
+
+async def _read_whole_journal(reader: JournalReader, lines: int, options: Sequence[str]) -> list[str]:
+    def argv_for(count: int) -> tuple[str, ...]:
+        return ("sh", "-c", _WHOLE_JOURNAL, "plasmatui-journal", str(count), _WITHOUT_OWN_SUDO, *options)
+
+    return (await reader.read(argv_for, lines))[-lines:]
+
+
+@dataclass(frozen=True)
+class _DatedLine:
+    at: float
+    text: str
+
+
+def _merge_by_time(journals: Sequence[Sequence[str]]) -> list[str]:
+    """Interleave several outputs of journalctl, and keep the order within each."""
+    if len(journals) == 1:
+        return list(journals[0])
+    dated = []
+    for lines in journals:
+        at = -math.inf
+        for line in lines:
+            if line.startswith("-- Boot "):  # each unit would repeat it, at another place
+                continue
+            with contextlib.suppress(ValueError, OverflowError, OSError):  # the further lines of an entry have no time
+                at = max(at, datetime.fromisoformat(line.partition(" ")[0]).timestamp())
+            dated.append(_DatedLine(at, line))
+    return [line.text for line in sorted(dated, key=lambda line: line.at)]
+
+
+def shown_line(line: str) -> str:
+    """Return a line as safe text. If it is too long, its middle is cut out."""
+    text = clean_line(line, MAX_BYTES)
+    if len(text) <= MAX_LINE_LENGTH:
+        return text
+    return text[: MAX_LINE_LENGTH - _KEPT_END - len(ELLIPSIS)] + ELLIPSIS + text[-_KEPT_END:]
 
 
 def _problem(result: Completed) -> str:

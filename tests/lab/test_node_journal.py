@@ -8,11 +8,11 @@ TMUX = ("tmux", "-u", "-f", "/dev/null", "-S", "tmux.socket")
 
 
 def test_broken_configuration_file_is_found_by_keys(container):
+    container.ssh("systemd-run --wait --unit=bastion echo 'all is well'")
     container.ssh(
         "echo 'Prot 22' >/etc/bastion.conf; systemd-run --unit=bastion /usr/sbin/sshd -D -e -f /etc/bastion.conf"
     )
     container.lab.wait_for(lambda: container.succeeds("systemctl is-failed bastion"), "the failure")
-    container.plasmatui("health", "--systems")
     lab = container.lab
 
     def wait_for(text):
@@ -22,6 +22,7 @@ def test_broken_configuration_file_is_found_by_keys(container):
     try:
         wait_for("Bad configuration option: Prot")
         wait_for("exit status 255")
+        assert "all is well" not in lab.run(*TMUX, "capture-pane", "-p").stdout
         lab.run(*TMUX, "send-keys", "u")
         wait_for("bastion.service: Failed with result")
         lab.run(*TMUX, "send-keys", "p")

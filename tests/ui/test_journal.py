@@ -19,7 +19,13 @@ def world_with_failed_unit():
     world = calm()
     unit = part("unit-warning", "backup.service", PartKind.UNIT, ending="exit status 1")
     world.states["node01"] = replace(world.states["node01"], findings=of_parts(unit))
-    world.answers[wire.AskJournal] = lambda _, body: wire.Journal(body.units, ("old",) if body.previous_boot else LINES)
+
+    def journal_for(_, body):
+        if body.failed_runs:
+            return wire.Journal(body.units, ("Fatal: [/] permission denied",))
+        return wire.Journal(body.units, ("old",) if body.previous_boot else LINES)
+
+    world.answers[wire.AskJournal] = journal_for
     return world
 
 

@@ -8,6 +8,7 @@ from plasmatui.engine.ports import ProblemError
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError
+from plasmatui.remote.failed_runs import read_failed_runs
 from plasmatui.remote.unit_journal import read_journal
 from plasmatui.text import clean_line, is_clean
 
@@ -27,8 +28,12 @@ async def journal_of(request: wire.AskJournal, inventory: Inventory, hosts: Host
     for unit in units:
         if not 0 < len(unit) <= MAX_UNIT_NAME or not is_clean(unit):
             raise ProblemError("unsupported", f"{clean_line(unit, 64)!r} is not a valid unit name")
+    groups = [units] if request.service else [(unit,) for unit in units]
     try:
-        return await read_journal(hosts.system(request.node), units, request.lines, previous_boot=request.previous_boot)
+        host = hosts.system(request.node)
+        if request.failed_runs and not request.service:
+            return await read_failed_runs(host, units, request.lines)
+        return await read_journal(host, groups, request.lines, previous_boot=request.previous_boot)
     except CommandError as error:
         raise ProblemError(error.id, clean_line(error.message)) from error
 

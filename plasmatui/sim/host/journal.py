@@ -27,6 +27,7 @@ class JournalEntry:
         identifier: the program that wrote it.
         priority: syslog's, 0 emergency to 7 debug.
         message_id: tells the kind of one of systemd's own messages.
+        invocation: the id of the unit's run.
     """
 
     number: int
@@ -38,6 +39,7 @@ class JournalEntry:
     message: str
     pid: int = 1
     message_id: str = ""
+    invocation: str = ""
 
     def fields(self, hostname: str) -> dict[str, str]:
         """Return the fields of `journalctl -o json`. Every value is text."""
@@ -55,6 +57,8 @@ class JournalEntry:
         }
         if self.message_id:
             result["MESSAGE_ID"] = self.message_id
+        if self.invocation:
+            result["INVOCATION_ID" if self.identifier == SYSTEMD else "_SYSTEMD_INVOCATION_ID"] = self.invocation
         if self.identifier == SYSTEMD:
             return result | ({"UNIT": self.unit} if self.unit else {}) | {"_SYSTEMD_UNIT": "init.scope"}
         return result | {"_SYSTEMD_UNIT": self.unit}
@@ -71,11 +75,16 @@ class Journal:
         self._entries: deque[JournalEntry] = deque(maxlen=KEPT)
         self._followers: list[Follower] = []
         self._count = 0
+        self._invocations: dict[str, str] = {}
         self.boot_id = ""
 
     @property
     def entries(self) -> tuple[JournalEntry, ...]:
         return tuple(self._entries)
+
+    def begin_run(self, unit: str) -> None:
+        """Give a unit's further entries a new invocation id."""
+        self._invocations[unit] = f"{self._count:032x}"
 
     def write(
         self,
@@ -91,7 +100,8 @@ class Journal:
         text = message if isinstance(message, str) else json.dumps(message, separators=(",", ":"))
         self._count += 1
         name = unit.removesuffix(".service") if identifier is None else identifier
-        entry = JournalEntry(self._count, self._wall(), self.boot_id, unit, name, priority, text, pid, message_id)
+        run = self._invocations.get(unit, "")
+        entry = JournalEntry(self._count, self._wall(), self.boot_id, unit, name, priority, text, pid, message_id, run)
         self._entries.append(entry)
         for follower in tuple(self._followers):
             follower(entry)

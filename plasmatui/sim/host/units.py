@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from plasmatui.sim.host.journal import SYSTEMD, Journal
+from plasmatui.sim.host.journal import SYSTEMD, UNIT_FAILED, Journal
 
 Changed = Callable[[str, bool], None]
 
@@ -221,6 +221,8 @@ class Units:
         unit.since = self._wall()
         if state in (UnitState.INACTIVE, UnitState.FAILED) or (state is UnitState.ACTIVE and unit.oneshot):
             unit.pid = 0
+        if was in (UnitState.INACTIVE, UnitState.FAILED) and state in (UnitState.ACTIVATING, UnitState.ACTIVE):
+            self._journal.begin_run(unit.name)
         self._say(unit, was)
         if (was is UnitState.ACTIVE) is not (state is UnitState.ACTIVE):
             for listener in tuple(self._listeners):
@@ -256,4 +258,5 @@ class Units:
             text = f"Stopping {unit.description}..."
         elif was is UnitState.ACTIVATING:
             text = f"{unit.name}: Deactivated successfully."
-        self._journal.write(unit.name, text, priority=priority, identifier=SYSTEMD)
+        message_id = UNIT_FAILED if unit.state is UnitState.FAILED else ""
+        self._journal.write(unit.name, text, priority=priority, identifier=SYSTEMD, message_id=message_id)

@@ -1,9 +1,8 @@
-"""The last journal lines of a node's failed units, for the node pane."""
+"""The last messages of the runs in which a node's units have failed, for the node pane."""
 
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import Callable
 from time import monotonic
 from typing import Final
@@ -21,8 +20,6 @@ from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.context import Context, context_of
 
 SHOWN: Final = 3
-FETCHED: Final = 30
-"""systemd adds several lines of its own to each failure."""
 
 INTERVAL: Final = 30.0
 AFTER_ERROR: Final = 600.0
@@ -30,8 +27,6 @@ AFTER_ERROR: Final = 600.0
 
 DELAY: Final = 0.3
 """Seconds for which a node must stay selected, so that moving across a rack does not log in to every node."""
-
-_ENTRY: Final = re.compile(r"\d\S+ \S+ (?P<program>[^\s\[:]+)(?:\[\d+\])?: (?P<message>.*)")
 
 
 def failed_units(state: NodeState) -> tuple[str, ...]:
@@ -52,15 +47,6 @@ async def fetch_journal(context: Context, request: wire.AskJournal) -> wire.Jour
     return reply
 
 
-def last_messages(journal: wire.Journal) -> list[str]:
-    """Return the last output of the units' programs, or systemd's own messages if they have printed nothing."""
-    entries = [entry for line in journal.lines if (entry := _ENTRY.match(line))]
-    of_programs = [entry for entry in entries if entry["program"] != "systemd"]
-    template = r"\g<program>: \g<message>" if len(journal.units) > 1 else r"\g<message>"
-    newest_first = dict.fromkeys(entry.expand(template) for entry in reversed(of_programs or entries))
-    return list(newest_first)[:SHOWN][::-1]
-
-
 class UnitLog:
     """Keeps the lines of the node that a pane shows. `on_change` redraws that pane."""
 
@@ -75,7 +61,7 @@ class UnitLog:
         """Return the lines that are known, and fetch new ones if they are due."""
         context = context_of(self._pane)
         state = context.store.state(name)
-        request = wire.AskJournal(name, units=failed_units(state), lines=FETCHED)
+        request = wire.AskJournal(name, units=failed_units(state), lines=SHOWN, failed_runs=True)
         is_readable = accepts_login(state) and context.store.past is None and context.store.link.online
         if not (request.units and is_readable and context.role.covers(role_of_request(request))):
             self._request = None
@@ -85,7 +71,7 @@ class UnitLog:
         if monotonic() >= self._due:
             self._due = float("inf")
             self._pane.run_worker(self._fetch(request), name=f"journal {name}", group="unit-log", exclusive=True)
-        lines = [text_line((f"   {message}", ""), hang=5, cut=True) for message in last_messages(self._journal)]
+        lines = [text_line((f"   {message}", ""), hang=5, cut=True) for message in self._journal.lines]
         if self._journal.problem:
             lines.append(text_line((f"   {self._journal.problem}", "role-warning"), hang=3))
         return lines

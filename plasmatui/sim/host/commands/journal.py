@@ -63,6 +63,13 @@ async def _journalctl(call: Call) -> int:
     return 0
 
 
+async def whole_journal(call: Call, arguments: list[str]) -> int:
+    """Imitate the script of `remote/unit_journal.py`. The simulated sudo logs nothing, so nothing is filtered out."""
+    wanted, _, *options = arguments
+    await _journalctl(call.with_argv(["journalctl", f"--lines={wanted}", *options]))
+    return 0  # that of its filter
+
+
 def _matches(fields: dict[str, str], words: list[str]) -> bool:
     """Whether an entry has all `FIELD=VALUE` of one of the groups that `+` separates."""
     groups = (group.split() for group in " ".join(word for word in words if word == "+" or "=" in word).split("+"))

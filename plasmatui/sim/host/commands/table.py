@@ -106,6 +106,8 @@ async def _shell(call: Call) -> int:
         shell.set_parameters(arguments[2] if len(arguments) > 2 else "sh", arguments[3:])
         if arguments[2:3] and arguments[2] in node_command.SCRIPTS:
             return node_command.SCRIPTS[arguments[2]](call, arguments[3:])
+        if arguments[2:3] == ["plasmatui-journal"]:
+            return await journal.whole_journal(call, arguments[3:])
         if _ENDS_BY_MARK in script:
             return await _end_marked(call, arguments[3:])
         if hardware.FROM_SYS in script:
