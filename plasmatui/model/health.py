@@ -261,12 +261,14 @@ class HealthLook(msgspec.Struct, frozen=True):
         at: Unix seconds of the end of the last round of checks, 0 before the first.
         pace: seconds between the starts of two rounds.
         trends: latest results of each service over all nodes.
+        unread: the nodes whose systems this engine has yet to read for the first time.
     """
 
     active: bool = False
     at: float = 0.0
     pace: float = 0.0
     trends: tuple[Trend, ...] = ()
+    unread: tuple[str, ...] = ()
 
 
 class ReplicaSeen(msgspec.Struct, frozen=True):

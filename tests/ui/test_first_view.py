@@ -10,7 +10,7 @@ from textual import events
 
 from plasmatui.model import wire
 from plasmatui.model.failed import FailedOperation
-from plasmatui.model.health import NodeServices, ServiceState
+from plasmatui.model.health import HealthLook, NodeServices, ServiceState
 from plasmatui.model.node import ConsoleState, Finding, NodeState, PowerState, StageState
 from plasmatui.model.operation import (
     IdentifyOrder,
@@ -44,6 +44,22 @@ def calm() -> FakeWorld:
 
 def asked(ui):
     return ui.world.of(wire.PlanOrder)[-1].order
+
+
+async def test_problems_claims_nothing_until_the_new_engine_has_read_every_node(cockpit):
+    world = calm()
+    world.look = HealthLook(unread=("node01", "node02", "removed"))
+    async with cockpit(world, (160, 48), grid=True) as ui:
+        await ui.settle(lambda: "checking 2 nodes" in ui.text())
+        assert world.of(wire.LookSystems) == [wire.LookSystems(in_background=True)]
+        await ui.press("exclamation_mark")
+        world.push(look=HealthLook(unread=("node02",)))
+        await ui.settle(lambda: "checking 1 node" in ui.dialog.pane.text)
+        assert "no problems" not in ui.text().lower()
+        world.push(look=HealthLook(unread=("removed",)))
+        await ui.settle(lambda: "No problems" in ui.text())
+        await ui.press("escape")
+        await ui.settle(lambda: "no problems" in ui.text())
 
 
 @pytest.fixture

@@ -26,6 +26,7 @@ from plasmatui.engine.health.disk_faults import SMART
 from plasmatui.engine.health.disks import DiskWatch
 from plasmatui.engine.health.examiner import QUESTIONS, Examination, Examiner
 from plasmatui.engine.health.examiner import UNREADABLE_FOR as UNREADABLE_FOR  # released under this module
+from plasmatui.engine.health.first_readings import FirstReadings
 from plasmatui.engine.health.journals import journal_of
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.part_faults import SENSORS
@@ -120,6 +121,7 @@ class SystemLooks:
         self._hardware = hardware
         self._rounds = Rounds(store, PACE, self._follow, self._look_in_turn, machines.guard("system check"))
         self._probes = machines.probes
+        self._first_readings = FirstReadings(store)
         self._changed: set[str] = set()  # their next reading is for the probe
         machines.signs.read_soon = lambda node: self._rounds.within(node, 0.0)
         self._started = time.time()
@@ -141,6 +143,7 @@ class SystemLooks:
 
     async def run(self, heard: Callable[[], bool]) -> None:
         """See `Rounds.run`."""
+        self._first_readings.publish()
         try:
             await self._rounds.run(heard)
         finally:
@@ -163,11 +166,16 @@ class SystemLooks:
         """At each tick of the rounds: check a node out of turn if it may have changed. Return whether it is wanted."""
         state = self._store.states[node]
         self._machines.restarts.observe(state)
+        if self._was_tried(node):
+            self._first_readings.mark_read(node)
         if not self._is_wanted(node):
+            self._first_readings.mark_skipped(node)
             self._silences.forget(node)
             self._probes.forget(node)
             self._release(node)
             return False
+        if self._first_readings.take_urgent(node) and not self._asking[node]:
+            self._rounds.hurry(node)
         if self._probes.take_change(node):
             self._changed.add(node)
             self._rounds.hurry(node)
@@ -264,15 +272,20 @@ class SystemLooks:
         if unknown:
             raise ProblemError("unknown-node", f"the inventory has no node {', '.join(unknown[:5])}")
         if body.in_background:
-            self._rounds.request(name for name in body.nodes or self._store.nodes if self._is_unread(name))
+            unread = [name for name in body.nodes or self._store.nodes if self._is_unread(name)]
+            self._rounds.request(unread)
+            self._first_readings.request(unread)
         else:
             await self.check_machines(body.nodes, declared=body.declared, running=body.running)
         return wire.Done()
 
     def _is_unread(self, node: str) -> bool:
         """A login that has failed keeps its own pace, however often a script asks."""
-        is_new = node not in self._store.systems and node not in self._first_logins
-        return is_new or self._store.states[node].signs.awaits_reading
+        return not self._was_tried(node) or self._store.states[node].signs.awaits_reading
+
+    def _was_tried(self, node: str) -> bool:
+        """Whether this engine has read a node, or has failed to."""
+        return node in self._store.systems or node in self._first_logins
 
     async def check_machines(
         self, nodes: tuple[str, ...] = (), *, declared: bool = False, running: bool = False

@@ -352,6 +352,13 @@ class Store:
 
     def health_look(self, look: HealthLook) -> None:
         """Update how and when services were checked."""
+        self._set_look(replace(look, unread=self.look.unread))
+
+    def unread_systems(self, nodes: tuple[str, ...]) -> None:
+        """Update which nodes await their first reading."""
+        self._set_look(replace(self.look, unread=nodes))
+
+    def _set_look(self, look: HealthLook) -> None:
         if look != self.look:
             self.look = self._batch.look = look
             self._schedule()

@@ -25,6 +25,7 @@ from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes.fault_lines import detail_lines
 from plasmatui.ui.nodes.problem_rows import list_rows
 from plasmatui.ui.nodes.remedies import step_lines, step_of_problem
+from plasmatui.ui.nodes.summary import unread_words
 from plasmatui.ui.nodes.ticket import problem_text
 from plasmatui.ui.screens.work import spawn
 from plasmatui.ui.terminal import clipboard
@@ -108,6 +109,8 @@ class ProblemsDialog(ListDialog[Jump]):
         lines = list_rows(self.context, RETRY, (self.pane.size.width or self.app.size.width) - 1)
         if not link.online:
             lines.insert(0, text_line((f"{glyph['error']} engine not connected: ", "role-error"), (link.reason, "")))
+        if not lines and (unread := unread_words(self.context)):
+            return [text_line((unread, "role-muted"))]
         return lines or [text_line((f"{glyph['ok']} No problems", "role-ok"))]
 
     def _fact_and_evidence(self, problem: Problem) -> list[TextLine]:

@@ -81,7 +81,18 @@ def problem_lines(context: Context, width: int, height: int, *, wraps: bool = Tr
 def _all_is_well(context: Context) -> list[TextLine]:
     if any(group.health is not Health.OK and not group.at_risk for group in context.store.groups):
         return []
+    if unread := unread_words(context):
+        return [text_line((f" {unread}", "role-muted"))]
     return [text_line((f" {context.glyphs['ok']} ", "role-ok"), ("no problems", "role-muted"))]
+
+
+def unread_words(context: Context) -> str:
+    """Return what an empty list of problems says while the engine has not read every node, or ""."""
+    count = sum(name in context.store.nodes for name in context.store.look.unread)
+    if not count:
+        return ""
+    nodes = "1 node" if count == 1 else f"{count} nodes"
+    return f"{context.glyphs['busy']} checking {nodes}"
 
 
 def _majority_lines(context: Context, majority: Problem) -> list[TextLine]:

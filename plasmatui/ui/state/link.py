@@ -100,6 +100,8 @@ class Link:
                 engine = await self._connect(start)
                 self._lost = asyncio.get_running_loop().create_future()
                 self._attach(engine, self._lost)
+                with contextlib.suppress(EngineError):  # the periodic readings remain
+                    await engine.ask(wire.LookSystems(in_background=True))  # a new engine would wait a minute
                 reply = await engine.ask(wire.Watch(summaries=True))
         except (EngineUnreachableError, EngineError, UnsafeDirectoryError, OSError, TimeoutError) as error:
             await self._drop()
