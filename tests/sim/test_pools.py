@@ -20,5 +20,7 @@ def test_plan_of_a_reboot_mentions_a_resilver_and_does_not_refuse(site):
 def test_suspended_pool_is_lost_storage_until_it_is_cleared(site):
     site.rack.fault("node02", "zfs-suspended")
     assert faults(site) == [("storage-missing", "tank")]
+    listed = site.cli("ssh", "node02", "--", "zfs", "list", "-H")
+    assert (listed.code, listed.out.strip()) == (0, "")
     assert site.cli("ssh", "node02", "--", "zpool", "clear", "tank").code == 0
     assert faults(site) == []

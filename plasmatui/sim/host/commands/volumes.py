@@ -46,8 +46,8 @@ async def _zfs(call: Call) -> int:
         return call.fail("sh: zfs: command not found", _NOT_FOUND)
     if call.arguments[:1] != ["list"]:
         raise UsageError("the simulated one has only list")
-    if volumes.pool_state(call.host) == "SUSPENDED":
-        return call.fail(f"cannot open '{volumes.POOL}': pool I/O is currently suspended")
+    if volumes.pool_state(call.host) == "SUSPENDED":  # OpenZFS 2.3.9 leaves such a pool out, without an error
+        return 0
     free = volumes.pool_free(call.host)
     return _list(call, {"name": volumes.POOL, "used": volumes.POOL_SIZE - free, "avail": free})
 
