@@ -8,7 +8,7 @@ import pytest
 from plasmatui.operations.members import rolling, workloads
 from plasmatui.operations.runner import rollout_hazards
 from plasmatui.sim.host.commands import table
-from tests.sim.test_late_hazards import lose_disk, open_console, output_of, start_typing, stop_service
+from tests.support.days.meanwhile import lose_disk, open_console, output_of, start_typing, stop_service
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
 from tests.support.operator import step_of

@@ -4,29 +4,15 @@ import asyncio
 
 import pytest
 
-from plasmatui.client.connection import login_name, user_name
 from plasmatui.engine.health.system_looks import SystemLooks
-from plasmatui.engine.ports import ClientId
-from plasmatui.model.operation import Origin
 from plasmatui.model.typist import TYPING_TIMEOUT
+from tests.support.days.meanwhile import lose_disk, open_console, output_of, start_typing, stop_service
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
 from tests.support.operator import step_of
 
 PLAIN, SERVICES = Shape(), Shape(has_voters=True, workers=2)
 many = pytest.mark.many
-
-
-def open_console(scene, *, is_own=False):
-    """Open it as `plasmatui console` does. Return a function that presses a key."""
-    consoles = scene.site.terminal.engine._consoles
-    client = ClientId(99, user_name(), "cli", Origin(login=login_name() if is_own else "colleague"))
-    scene.site.outside(lambda: consoles.start_typing(scene.node, client, steal=False))
-    return lambda: scene.site.outside(consoles.write, scene.node, 99, b" ")
-
-
-def output_of(ran):
-    return " ".join((ran.out + ran.err).split())
 
 
 # Consoles
@@ -102,18 +88,6 @@ def test_recover_powers_on_a_machine_that_was_off_in_its_plan():
 
 
 # Rollouts
-
-
-def stop_service(scene):
-    scene.site.outside(scene.units.stop, "prismnet")
-
-
-def lose_disk(scene):
-    scene.fault("data-disk-gone")
-
-
-def start_typing(scene):
-    open_console(scene)()
 
 
 def reboot_after_neighbour(scene, meanwhile):
