@@ -237,6 +237,8 @@ def let_df_hang(scene):
 def test_plan_does_not_stop_the_probe_of_a_slow_node():
     with scene_of(PLAIN) as scene:
         let_df_hang(scene)
+        scene.story.wait(300)  # after that, it is read only every ten minutes
+        scene.read()
         scene.type("reboot NODE --plan")
         scene.story.wait(15)
         lose_disk(scene)
