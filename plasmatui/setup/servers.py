@@ -24,6 +24,7 @@ from plasmatui.remote.knownhosts import default_known_hosts
 from plasmatui.setup.flake import SSH_TIMEOUT, Candidate, DisksError, read_candidates
 from plasmatui.setup.host import output_of
 from plasmatui.text import clean_line
+from plasmatui.trace import traced
 
 _DESTINATION: Final = re.compile(r"(?:ssh://(?:(\w[\w.-]*)@)?|(\w[\w.-]*)@)([\w\[][\w.:\[\]-]*)/?", re.ASCII)
 _CONNECT_TIMEOUT: Final = 30
@@ -154,7 +155,9 @@ class Server:
 
     async def _run(self, *argv: str) -> process.Finished:
         try:
-            done = await process.run((*self._ssh, shlex.join(argv)), timeout=SSH_TIMEOUT)
+            with traced.ssh(self.host, argv) as record:
+                done = await process.run((*self._ssh, shlex.join(argv)), timeout=SSH_TIMEOUT)
+                record.answered(done.code, done.out, done.err)
         except TimeoutError:
             raise ServerError(f"it did not answer within {SSH_TIMEOUT:g} s") from None
         except OSError as error:

@@ -8,12 +8,12 @@ from typing import Final
 import click
 
 from plasmatui.certs.sshkeys import login_keys
-from plasmatui.cli.engine_link import run_async
 from plasmatui.cli.failure import FAILED, Failure
 from plasmatui.cli.output import LiveLine, clean, note
 from plasmatui.cli.setup.disks import ask_disks, usual_disks
 from plasmatui.cli.setup.questions import Answers, Questions
 from plasmatui.cli.setup.rack import Rack, free_names, read_names
+from plasmatui.cli.verbose import run_traced
 from plasmatui.importing.machine import Machine
 from plasmatui.inventory import values
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
@@ -68,7 +68,7 @@ def authorize(servers: Sequence[Server], inventory: Inventory) -> bool:
     for server in servers:
         try:
             for key in login_keys(inventory):
-                run_async(server.authorize(key))
+                run_traced(server.authorize(key))
             note(clean(f"{server.user}@{server.host} accepts plasmatui's key"))
         except ServerError as error:
             note(clean(f"error: {server.host}: {error}. Run this command again."))
@@ -88,7 +88,7 @@ def _read(server: Server, site: Inventory | None, others: dict[Server, ServerFac
     line = LiveLine()
     try:
         line.show(f"reading the network and the disks of {server.host}")
-        facts = run_async(server.read_facts())
+        facts = run_traced(server.read_facts())
     finally:
         line.clear()
     owners = {mac: each.host for each, own in others.items() for mac in macs_of(own.network.interfaces)}

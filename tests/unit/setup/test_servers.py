@@ -89,6 +89,11 @@ def test_new_site_gets_the_network_a_key_an_engine_and_a_flake_but_no_boot_serve
     assert list(host.units.iterdir()) == []
 
 
+def test_verbose_shows_what_a_server_is_asked(host, server):
+    assert host.setup(*SERVER, "-v") == 0, host.output
+    assert "203.0.113.7 ssh, exit status 0" in host.output
+
+
 def test_server_beside_a_rack_changes_no_file_of_the_racks_nodes(host, server):
     assert host.setup(*OPTIONS) == 0, host.output
     assert host.setup("flake", "--disk", "/dev/disk/by-id/a", "--yes") == 0, host.output
