@@ -53,7 +53,7 @@ _REPAIRS: Final = {
     (ArrayState.DEGRADED, ArrayRole.BTRFS): ArrayRepair("Replace the missing disk.", BTRFS_DISK),
     (ArrayState.DEGRADED, ArrayRole.LVM): ArrayRepair("Replace the failed disk of ARRAY.", LVM_VOLUME),
     (ArrayState.DATA_DAMAGED, ArrayRole.ZFS_POOL): ArrayRepair(
-        "Restore any file that `zpool status -v ARRAY` lists on the node. Then scrub the pool, twice if needed.",
+        "Restore any file that `zpool status -v ARRAY` lists on the node. Two clean scrubs then reset the count.",
         DATA_POOL,
     ),
     (ArrayState.FULL, ArrayRole.ZFS_POOL): ArrayRepair(
