@@ -5,7 +5,7 @@ Both are lists of what counts. After any other operation, or any other error, th
 
 from typing import Final
 
-from plasmatui.model.evidence import OF_SERVICES
+from plasmatui.model.evidence import OF_LOST_STORAGE, OF_SERVICES
 from plasmatui.model.failed import OF_LOGIN, POWER_CUT, FailedOperation
 from plasmatui.model.hazards import is_skip_for_lost_storage
 from plasmatui.model.health import fails_again
@@ -51,7 +51,7 @@ def allows_undrain(state: NodeState, failure: FailedOperation) -> bool:
     """Whether a node may get work again after this failure. `undrain` runs no health gate. It only checks the node's
     services, before it ends any cordon."""
     row = failure.row_of(state.name)
-    if row is None or state.name in failure.not_back:
+    if row is None or state.name in failure.not_back or row.error in OF_LOST_STORAGE:
         return False
     if row.error in OF_SERVICES:  # a health gate reports only its first error
         return not state.units_down.others
