@@ -19,6 +19,7 @@ from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
 from plasmatui.text import clean_line
 
+CLOCK_SKEW: Final = "clock-skew"
 SERVICE_FINDINGS: Final = (
     "service-silent",
     "service-unhealthy",
@@ -26,7 +27,7 @@ SERVICE_FINDINGS: Final = (
     "certificate-expired",
     "certificate-untrusted",
     "certificate-ends-soon",
-    "clock-skew",
+    CLOCK_SKEW,
     "workload-unreadable",
     "drain-ended",
 )
@@ -168,7 +169,7 @@ def service_findings(
     unwell = findings.get("service-unhealthy")
     if unwell is not None and all(each.status is Health.DEGRADED for each in lines["service-unhealthy"]):
         findings["service-unhealthy"] = replace(unwell, severity=Severity.WARNING)
-    return _ending(found, now) | findings | _skewed(found, now)
+    return _ending(found, now) | findings | skew_findings(told_skew(found), now)
 
 
 def _subject(service: ServiceHealth) -> Part:
@@ -212,14 +213,12 @@ def _ending(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
     return {id_: _finding(id_, now, evidence) for id_, evidence in findings.items() if evidence}
 
 
-def _skewed(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
-    skew = told_skew(found)
+def skew_findings(skew: float | None, now: float) -> dict[str, Finding]:
+    """Return the warning for a clock that is so many seconds ahead, if it deserves one."""
     if skew is None or abs(skew) <= SKEW:
         return {}
     side = "ahead of" if skew > 0 else "behind"
-    return {
-        "clock-skew": _finding("clock-skew", now, [f"its clock is about {units.age(abs(skew))} {side} this host's"])
-    }
+    return {CLOCK_SKEW: _finding(CLOCK_SKEW, now, [f"its clock is about {units.age(abs(skew))} {side} this host's"])}
 
 
 def _finding(id_: str, now: float, evidence: Sequence[str]) -> Finding:

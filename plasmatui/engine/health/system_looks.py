@@ -22,6 +22,7 @@ from plasmatui.checks.filesystems import FULL_DISK, MAX_FILE_SYSTEMS
 from plasmatui.checks.reach import Port, needed_ports, parse_probe, probe_argv, unreached, voters_of
 from plasmatui.checks.usage import USAGE_ARGV, parse_usage, shortages
 from plasmatui.engine.health.check_guard import optional_reading
+from plasmatui.engine.health.clocks import DATE_ARGV, ClockOffset, NodeClocks, parse_offset
 from plasmatui.engine.health.disk_faults import SMART
 from plasmatui.engine.health.disks import DiskWatch
 from plasmatui.engine.health.examiner import QUESTIONS, Examination, Examiner
@@ -97,6 +98,7 @@ class _Look:
     login: float = 0.0
     is_port_closed: bool = False
     is_in_initrd: bool = False
+    clock: ClockOffset | None = None
 
 
 class SystemLooks:
@@ -122,6 +124,7 @@ class SystemLooks:
         self._rounds = Rounds(store, PACE, self._follow, self._look_in_turn, machines.guard("system check"))
         self._probes = machines.probes
         self._first_readings = FirstReadings(store)
+        self._clocks = NodeClocks(store)
         self._changed: set[str] = set()  # their next reading is for the probe
         machines.signs.read_soon = lambda node: self._rounds.within(node, 0.0)
         self._started = time.time()
@@ -170,6 +173,7 @@ class SystemLooks:
             self._first_readings.mark_read(node)
         if not self._is_wanted(node):
             self._first_readings.mark_skipped(node)
+            self._clocks.forget(node)
             self._silences.forget(node)
             self._probes.forget(node)
             self._release(node)
@@ -398,6 +402,7 @@ class SystemLooks:
                 self._rounds.within(node, recheck)
             self._logged_in(node, look.login)
             self._report(system, look.examination)
+            self._clocks.compare(node, look.clock, system.at)
         self._machines.judge(node)
 
     def _logged_in(self, node: str, at: float) -> None:
@@ -482,8 +487,10 @@ class SystemLooks:
         serving = {each.name for each in healthy if not self._machines.expectations.of(each).is_out_of_service}
         ports = needed_ports(inventory, node, voters_of(inventory, serving)) if node in inventory.nodes else []
         groups = self._groups_of(node)
-        programs = (USAGE_ARGV, probe_argv(ports), _joins_argv(groups), PROBE_ARGV, LLDP_ARGV, *QUESTIONS)
-        usage, reached, joins, smartctl, neighbours, *answers = await ask_apart(host, programs)
+        programs = (USAGE_ARGV, probe_argv(ports), _joins_argv(groups), PROBE_ARGV, LLDP_ARGV, DATE_ARGV, *QUESTIONS)
+        asked_at = time.time()
+        usage, reached, joins, smartctl, neighbours, date, *answers = await ask_apart(host, programs)
+        clock = parse_offset(output_of(date), asked_at, time.time())
         with optional_reading(f"the LLDP neighbours of {node}"):
             self._machines.switch_ports.take(node, parse_ports(output_of(neighbours)))
         examination = await self._examiner.examine(node, host, answers, state.boot_id)
@@ -515,7 +522,7 @@ class SystemLooks:
             system = msgspec.structs.replace(system, joins=_parse_joins(groups, output_of(joins)))
         with optional_reading(f"the usage of {node}"):
             system = msgspec.structs.replace(system, usage=parse_usage(output_of(usage), storage.disks))
-        return _Look(system, examination, login=login)
+        return _Look(system, examination, login=login, clock=clock)
 
     def _unreached(self, node: str, probe: Completed | None, ports: list[Port]) -> tuple[str, ...]:
         if probe is not None:

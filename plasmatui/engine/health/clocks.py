@@ -1,0 +1,60 @@
+"""Compares a node's clock with this host's, from the time that it has printed during a reading."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import Final
+
+from plasmatui.engine.health.facts import CLOCK_SKEW, SKEW, skew_findings
+from plasmatui.engine.health.raised import Raised
+from plasmatui.engine.state.store import Store
+
+DATE_ARGV: Final = ("date", "+%s")
+
+_SECONDS: Final = re.compile(r"\d{1,11}\n")
+
+
+@dataclass(frozen=True)
+class ClockOffset:
+    """The range of seconds by which a node's clock is ahead. A slow answer makes it wide, and not large."""
+
+    least: float
+    most: float
+
+    @property
+    def certain(self) -> float:
+        """The offset in this range that is nearest to none."""
+        return min(max(0.0, self.least), self.most)
+
+    @property
+    def is_within_limit(self) -> bool:
+        return self.least >= -SKEW and self.most <= SKEW
+
+
+def parse_offset(output: str, asked_at: float, answered_at: float) -> ClockOffset | None:
+    """Read the output of `DATE_ARGV`, which ran between two times in Unix seconds, and has whole seconds."""
+    if not _SECONDS.fullmatch(output) or answered_at < asked_at:
+        return None
+    return ClockOffset(int(output) - answered_at, int(output) + 1 - asked_at)
+
+
+class NodeClocks:
+    """Raises `clock-skew` for the nodes whose services have not shown it."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self._raised = Raised(store, "ssh")
+
+    def compare(self, node: str, offset: ClockOffset | None, now: float) -> None:
+        """Raise or clear the warning. An answer that was too slow to tell changes nothing."""
+        services = self._store.services.get(node)
+        if offset is None or (services is not None and abs(services.skew or 0.0) > SKEW):
+            return
+        findings = skew_findings(offset.certain, now)
+        if findings or offset.is_within_limit:
+            self._raised.settle(node, (CLOCK_SKEW,), findings)
+
+    def forget(self, node: str) -> None:
+        """Clear the warning of a node that is no longer read."""
+        self._raised.settle(node, (CLOCK_SKEW,), {})
