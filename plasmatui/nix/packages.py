@@ -45,7 +45,7 @@ class PackageChange(msgspec.Struct, frozen=True):
 
 
 class Changes(msgspec.Struct, frozen=True):
-    """Differences of a new system: packages, sorted by their change in size, and bytes."""
+    """Differences of a new system: packages, and bytes. The kernel comes first, then the largest changes."""
 
     packages: tuple[PackageChange, ...]
     before: int
@@ -91,7 +91,7 @@ def compare(old: Closure, new: Closure) -> Changes:
         change = PackageChange(name, tuple(sorted(before.keys() - {""})), tuple(sorted(after.keys() - {""})), grows)
         if not name.startswith("nixos-system-") and (change.old != change.new or abs(grows) >= NOTABLE):
             found.append(change)
-    found.sort(key=lambda change: (change.old == change.new, -abs(change.grows), change.name))
+    found.sort(key=lambda change: (change.old == change.new, change.name != "linux", -abs(change.grows), change.name))
     return Changes(tuple(found), _total(old), _total(new))
 
 

@@ -10,7 +10,7 @@ from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.report.conditions import Work
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.standing import standing
-from plasmatui.report.systems import load_of, revision_of, role_of
+from plasmatui.report.systems import load_of, nixpkgs_date, revision_of, role_of
 from plasmatui.report.usual import slow
 
 HEADER = ("NODE", "POWER", "STATE", "TIME", "SYSTEM", "GEN", "ROLE", "LOAD", "FINDINGS", "DETAIL")
@@ -25,7 +25,7 @@ def row(node: Node, state: NodeState, now: float, work: Work | None, groups: Ite
         state.power.value,
         found.word,
         found.time,
-        system_words(state),
+        _with_nixpkgs_date(state),
         str(system.generation or "") if system is not None else "",
         role_of(node, groups),
         load_of(state),
@@ -37,6 +37,13 @@ def row(node: Node, state: NodeState, now: float, work: Work | None, groups: Ite
 def system_words(state: NodeState) -> str:
     """Return the revision of a node's system, and whether it needs a reboot."""
     return revision_of(state) + " reboot" * state.needs_reboot
+
+
+def _with_nixpkgs_date(state: NodeState) -> str:
+    """Add the date to a revision. A version has it already."""
+    date = nixpkgs_date(state)
+    has_revision = state.facts.system is not None and state.facts.system.revision
+    return f"{system_words(state)} ({date})" if date and has_revision else system_words(state)
 
 
 def lifecycle_words(state: NodeState) -> str:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import datetime
 from collections import Counter
 from collections.abc import Iterable
 
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.health import GroupState
+from plasmatui.model.nixos_version import parse_version
 from plasmatui.model.node import Node, NodeState
 from plasmatui.text import clean_line
 
@@ -24,6 +26,13 @@ def revision_of(state: NodeState) -> str:
         return "installer" if system.kind is SystemKind.INSTALLER else clean_line(system.name, 40) or "other system"
     revision, _, dirty = system.revision.partition("-")
     return clean_line(revision[:_SHORT] + ("+" if dirty else "") or system.version, 40)
+
+
+def nixpkgs_date(state: NodeState) -> datetime.date | None:
+    """Return the date of the nixpkgs that a node's system was built from, if its version has one."""
+    system = state.facts.system
+    version = parse_version(system.version) if system is not None and system.kind is SystemKind.NIXOS else None
+    return None if version is None else version.date
 
 
 def revisions(states: Iterable[NodeState]) -> list[tuple[str, int]]:

@@ -18,7 +18,9 @@ from plasmatui.model.operation import (
     InstallOrder,
     NodePlan,
     Plan,
+    RollbackOrder,
     Step,
+    UpdateOrder,
 )
 from plasmatui.model.system import Disk
 from plasmatui.report import plan as report
@@ -150,8 +152,12 @@ def _targets(plan: Plan) -> list[TextLine]:
 
 def _asked(plan: Plan) -> list[TextLine]:
     """Return the plan in short. What will happen stands last, next to the question; a wipe names every disk."""
-    steps = [*report.short_steps(plan), *report.inventory_changes(plan), *_targets(plan)]
-    return [*steps, *brief_lines(PLAIN, plan, every_disk=True), *_refusals(plan)]
+    if isinstance(plan.order, UpdateOrder | RollbackOrder):  # their steps are always the same, and many
+        body = detail_lines(plan, short=len(report.targets(plan)) > FEW_NODES)
+    else:
+        body = report.short_steps(plan)
+    body += [*report.inventory_changes(plan), *_targets(plan)]
+    return [*body, *brief_lines(PLAIN, plan, every_disk=True), *_refusals(plan)]
 
 
 def _left_out(plan: Plan) -> str:

@@ -14,6 +14,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot, SharedDetail
 from plasmatui.model.health import machine_word
 from plasmatui.model.judgement import describe, judge
+from plasmatui.model.nixos_version import NixosVersion, downgrade_warning, parse_version
 from plasmatui.model.operation import NodePlan, Step, UpdateOrder
 from plasmatui.model.system import Mark, flake_of
 from plasmatui.model.words import without_node
@@ -45,6 +46,9 @@ from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
 
 READ_LIMIT: Final = 120.0
+
+COMPARISON_TIMEOUT: Final = 10.0
+"""Seconds for which the plan of a rollback waits for its packages. nix lists a system in less than one."""
 
 MOST_TOLD: Final = 12
 """Maximum number of packages that a plan lists."""
@@ -85,6 +89,7 @@ async def see_changes(
         known = options if options is not None else await _read_options(work)
         unlocks = can_unlock(work.site.inventory(), work.node)
         warned = warnings(order, known, method.reboots(boot_changes), host.target.port, unlocks=unlocks)
+        warned = _downgrade(work.node, work.site, toplevel) + warned
         if warned := warned + await node_warnings(work.node, work.site, known):
             work.update(message="; ".join(warned))  # with -y nobody has read the plan
         return message
@@ -175,7 +180,7 @@ class _Preview:
             self._note(node, f"not compared: {_reason(error, node)}")
         unlocks = can_unlock(site.inventory(), node)
         warned = warnings(self._order, options, plan.consequences.reboots, host.target.port, unlocks=unlocks)
-        for text in warned + await node_warnings(node, site, options):
+        for text in _downgrade(node, site, built.toplevel) + warned + await node_warnings(node, site, options):
             self._note(node, text)
         return plan
 
@@ -201,9 +206,9 @@ class _Preview:
         host = self._site.hosts().system(plan.node)
         old = await ask(host, closure_argv("nix", PROFILE), limit=READ_LIMIT, check=True)
         found = _compare(old.out, await self._here(closure_argv(self._nix(), new)))
-        key = frozenset((each.name, each.old, each.new) for each in found.packages)
-        more = [f"and {left} more"] if (left := len(found.packages) - MOST_TOLD) > 0 else []
-        texts = self._alike.setdefault(key, (str(found), *map(str, found.packages[:MOST_TOLD]), *more))
+        release = _release_change(plan.node, self._site, new)
+        key = (release, frozenset((each.name, each.old, each.new) for each in found.packages))
+        texts = self._alike.setdefault(key, _change_lines(release, found))
         self.details.setdefault(texts, set()).add(plan.node)
         growth = found.growth if abs(found.growth) >= NOTABLE else 0
         return replace(plan, consequences=replace(plan.consequences, packages=len(found.packages), growth=growth))
@@ -217,6 +222,39 @@ class _Preview:
     async def _here(self, argv: Sequence[str]) -> bytes:
         async with asyncio.timeout(READ_LIMIT):
             return (await run_local(argv, nix_environment(self._site.inventory()), lambda _: None)).out
+
+
+async def with_changes_on_node(plan: NodePlan, running: str, target: str, site: Site) -> NodePlan:
+    """Add the packages that differ between two systems which the node has. A rollback does not depend on that."""
+    if plan.skipped or site.progress is None:  # nobody reads the plan
+        return plan
+    programs = (closure_argv("nix", running), closure_argv("nix", target))
+    try:
+        old, new = await ask_batch(site.hosts().system(plan.node), programs, limit=COMPARISON_TIMEOUT)
+        texts = _change_lines(_release_change(plan.node, site, target), _compare(old.out, new.out))
+    except (CommandError, OutputError) as error:
+        texts = (f"packages are not compared: {_reason(error, plan.node)}",)
+    return plan.with_shared([SharedDetail((plan.node,), plan.node, text) for text in texts])
+
+
+def _change_lines(release: tuple[str, ...], found: Changes) -> tuple[str, ...]:
+    more = [f"and {left} more"] if (left := len(found.packages) - MOST_TOLD) > 0 else []
+    return (str(found), *release, *map(str, found.packages[:MOST_TOLD]), *more)
+
+
+def _running_version(node: str, site: Site) -> NixosVersion | None:
+    system = site.state(node).facts.system
+    return None if system is None else parse_version(system.version)
+
+
+def _release_change(node: str, site: Site, toplevel: str) -> tuple[str, ...]:
+    old, new = _running_version(node, site), parse_version(toplevel)
+    return (f"NixOS {old} -> {new}",) if old and new and old != new else ()
+
+
+def _downgrade(node: str, site: Site, toplevel: str) -> tuple[str, ...]:
+    warning = downgrade_warning(_running_version(node, site), parse_version(toplevel))
+    return () if warning is None else (warning,)
 
 
 def _reason(error: Exception, node: str) -> str:

@@ -32,6 +32,7 @@ from plasmatui.operations.update.consequences import with_consequences
 from plasmatui.operations.update.declared_keys import key_notes
 from plasmatui.operations.update.generations import LIMIT, observe_nixos, read_history
 from plasmatui.operations.update.method import Method, Purpose, Target
+from plasmatui.operations.update.packages import with_changes_on_node
 from plasmatui.operations.update.reboots import BACK_LIMIT
 
 _MARKS = {
@@ -138,7 +139,8 @@ async def _look(
     details = plan.details if doubtful else (*plan.details, chosen)
     plan = msgspec.structs.replace(plan, notes=(*plan.notes, *notes), details=details)
     method = _method(msgspec.structs.replace(order, unhealthy=(node,) if wrong else ()), node)
-    return with_consequences(plan, method, state, Contract(order, site)), target, bool(wrong)
+    plan = with_consequences(plan, method, state, Contract(order, site))
+    return await with_changes_on_node(plan, facts.base, entry.system, site), target, bool(wrong)
 
 
 async def _choose(node: str, site: Site, number: int, stored: RollbackTarget | None) -> tuple[SystemFacts, Entry]:

@@ -1,0 +1,50 @@
+"""The release and the date of nixpkgs in a NixOS version, such as `25.05.20250801.c7ab75f`."""
+
+import contextlib
+import datetime
+import re
+from dataclasses import dataclass
+from typing import Final
+
+_VERSION: Final = re.compile(r"(?:^|-)(\d\d\.\d\d)(?:\.(\d{8})\b|(?=[.a-z]|$))")
+"""A store path has the host name and any tags before it. A channel has a number of commits in place of the date."""
+
+_FIRST_YEAR: Final = 2003
+"""That of nixpkgs' first commit. A flake input without a commit has the date 19700101."""
+
+
+@dataclass(frozen=True)
+class NixosVersion:
+    """`release`: such as "25.05", so that texts sort like releases. `date`: of its nixpkgs, if it has a real one."""
+
+    release: str
+    date: datetime.date | None = None
+
+    def __str__(self) -> str:
+        return self.release if self.date is None else f"{self.release} of {self.date}"
+
+
+def parse_version(text: str) -> NixosVersion | None:
+    """Find the version in a system's store path, or in the output of nixos-version."""
+    found = _VERSION.findall(text)
+    if not found:
+        return None
+    release, digits = found[-1]
+    with contextlib.suppress(ValueError):
+        if (date := datetime.date.fromisoformat(digits)).year >= _FIRST_YEAR:
+            return NixosVersion(release, date)
+    return NixosVersion(release)
+
+
+def downgrade_warning(old: NixosVersion | None, new: NixosVersion | None) -> str | None:
+    """Return a warning if the new version is the older one. A new release may branch off before the old one's last
+    commit, so dates count only within a release."""
+    if old is None or new is None or old.date is None or new.date is None:
+        return None
+    if new.release < old.release:
+        change = f"NixOS {old.release} to {new.release}"
+    elif new.release == old.release and new.date < old.date:
+        change = f"nixpkgs of {old.date} to {new.date}"
+    else:
+        return None
+    return f"this is a downgrade, from {change}. Is the flake up to date?"
