@@ -14,6 +14,7 @@ from plasmatui.model.health import (
     IN_INSTALLER,
     KEEPS_RESTARTING,
     LOGIN_LOST,
+    MISSED_UPDATE,
     NODE_DOWN,
     POWER_LOST,
     UNIT_FAILED,
@@ -27,6 +28,7 @@ from plasmatui.model.operation import (
     RecoverOrder,
     RollbackOrder,
     UndrainOrder,
+    UpdateOrder,
 )
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import PowerAction
@@ -359,6 +361,7 @@ ACTIONS: Final = {
     "service-unhealthy": "Check the service and its dependencies.",
     "services-not-seen": "Check its address and its firewall.",
     "certificate-ends-soon": "Renew the certificate.",
+    MISSED_UPDATE: "Check that the flake is up to date.",
     GENERATION_DRIFT: "Decide which generation to keep. Someone may be testing this one.",
     "resources-low": "Reduce its load, or free memory or disk space.",
     "peer-unreachable": "Check the firewalls and routes of both nodes.",
@@ -369,6 +372,7 @@ remedy are shown only on request."""
 REMEDIES: Final[Mapping[str, Order]] = {
     "certificate-ends-soon": CertsRotateOrder(),
     GENERATION_DRIFT: RollbackOrder(),
+    MISSED_UPDATE: UpdateOrder(),
     "drain-ended": DrainOrder(),
 }
 """The commands against warnings, by the id of the finding. Each is left to a person: somebody may have meant that

@@ -94,6 +94,7 @@ class StartOrder(msgspec.Struct, frozen=True, tag="start"):
     `unattended`: a node that differs from the plan at its turn fails, instead of waiting for an answer.
     `override`: names of workloads whose guard is not asked. `attached`: if this connection ends, what still
     waits for another operation is taken back (`starting.taken_back`).
+    `skipped`: the nodes that were named too, and that the plan has skipped.
     """
 
     order: Order
@@ -105,6 +106,7 @@ class StartOrder(msgspec.Struct, frozen=True, tag="start"):
     unattended: bool = False
     override: tuple[str, ...] = ()
     attached: bool = False
+    skipped: tuple[str, ...] = ()
 
 
 class CancelOperation(msgspec.Struct, frozen=True, tag="cancel-operation"):

@@ -18,7 +18,10 @@ def start_request(
     """Return the request that starts exactly this plan. For the arguments, see `StartOrder`; `guards` is its
     `override`."""
     nodes = tuple(node.node for node in plan.nodes if not node.skipped or isinstance(plan.order, TO_BMCS))
-    return StartOrder(plan.order, nodes, plan.pace, override, break_lock, bases_of(plan), unattended, guards)
+    skipped = tuple(node.node for node in plan.nodes if node.skipped)
+    return StartOrder(
+        plan.order, nodes, plan.pace, override, break_lock, bases_of(plan), unattended, guards, skipped=skipped
+    )
 
 
 def retry_request(

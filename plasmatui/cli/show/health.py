@@ -23,6 +23,7 @@ from plasmatui.cli.show.workloads import cluster_lines, cordon_lines, workloads_
 from plasmatui.model import wire
 from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.health import (
+    MISSED_UPDATE,
     ON_PURPOSE,
     POWER_LOST,
     GroupState,
@@ -135,7 +136,7 @@ class _Seen(Watcher):
         state = self.states[name]
         if not self.whole:
             return ()
-        findings = judge(state).findings
+        findings = (each for each in judge(state).findings if each.id != MISSED_UPDATE)  # the node works
         return tuple(each for each in findings if each.id != state.console.finding or each.id == state.bmc.finding)
 
     def problem(self, name: str) -> _Problem | None:

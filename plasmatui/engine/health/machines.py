@@ -18,6 +18,7 @@ from plasmatui.engine.health.check_guard import CheckGuard
 from plasmatui.engine.health.expected import LOGGED_IN as LOGGED_IN  # released under this module
 from plasmatui.engine.health.expected import Expectations, disrupts_machine
 from plasmatui.engine.health.life_signs import LifeSignWatch
+from plasmatui.engine.health.missed_updates import MissedUpdates
 from plasmatui.engine.health.part_faults import NodeParts, findings_of, from_earlier_version, with_reading
 from plasmatui.engine.health.probes import Probes
 from plasmatui.engine.health.restarts import Restarts
@@ -33,6 +34,7 @@ from plasmatui.model.health import (
     ANSWERED,
     IN_INSTALLER,
     LOGIN_LOST,
+    MISSED_UPDATE,
     NODE_DOWN,
     POWER_LOST,
     SOURCE_UNREADABLE,
@@ -93,6 +95,7 @@ class Machines:
         self.restarts.on_cause = self.judge
         self.switch_ports = SwitchPorts(store, memory)
         self.probes = Probes(inventory)
+        self.missed_updates = MissedUpdates(store, memory)
         self._attempts = Attempts(store, memory)
         self.signs = LifeSignWatch(store, memory, self.services_answer)
         self.signs.can_unlock = self._can_unlock
@@ -287,6 +290,7 @@ class Machines:
             self._compare(state)
         for id_, evidence in self.restarts.findings(node).items():
             self.report(node, id_, evidence)
+        self.report(node, MISSED_UPDATE, self.missed_updates.evidence(state))
         self.signs.observe(node)
         self._attempts.observe(self._store.states[node])
         if not self.has_services(node) and (health := self._health(self._store.states[node])) is not state.health:

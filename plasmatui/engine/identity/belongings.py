@@ -19,6 +19,7 @@ from plasmatui.engine.health.effects import OUT
 from plasmatui.engine.health.expected import COMMAND, LOGGED_IN, OFF, RESCUE, STAGED
 from plasmatui.engine.health.life_signs import LAST_SCREEN
 from plasmatui.engine.health.machines import FOUND, PARTS
+from plasmatui.engine.health.missed_updates import SKIPPED_BY_UPDATE
 from plasmatui.engine.health.restarts import RESTARTS
 from plasmatui.engine.health.switch_ports import SWITCH_PORTS
 from plasmatui.engine.health.why_off import POWER_PAST
@@ -68,6 +69,7 @@ _FOLLOWING: Final = (
     OFF,
     RESCUE,
     STAGED,
+    SKIPPED_BY_UPDATE,
     COMMAND,
     LAST_SCREEN,
     WORKED,

@@ -75,7 +75,9 @@ class OperationRequests:
         pending: PendingPlans,
         failed: FailedOperations,
         files: NodeFiles,
+        note_skipped: Callable[[OperationRecord, tuple[str, ...]], None],
     ) -> None:
+        self._note_skipped = note_skipped
         self._files = files
         self._pending = pending
         self._store = store
@@ -184,6 +186,7 @@ class OperationRequests:
             )
         except StoppingError:
             raise _stopping() from None
+        self._note_skipped(record, body.skipped)
         return self._started(session, record, attached=body.attached)
 
     async def _put_files_in_place(self, order: Order, nodes: tuple[str, ...]) -> None:

@@ -162,7 +162,18 @@ class RequestHandler:
             store, watch, journal, Collector(watch, consoles, store, journal, logs, trace, bmcs.query), control
         )
         self._operation_requests = OperationRequests(
-            store, runner, withheld, journal, logs, marks, cluster, control.refresh, pending, failed, control.files
+            store,
+            runner,
+            withheld,
+            journal,
+            logs,
+            marks,
+            cluster,
+            control.refresh,
+            pending,
+            failed,
+            control.files,
+            health.machines.missed_updates.note_skipped,
         )
         self._handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
             wire.Watch: self._watch,

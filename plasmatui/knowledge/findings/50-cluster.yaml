@@ -348,8 +348,8 @@ findings:
     cause: Two clocks differ.
     remedy: Run NTP on the servers and on this host; wrong clocks distort the timeline.
     seen: >-
-      The times of one event in two logs, or the header `Date` of a service, differ from this host's clock by more than
-      a few seconds.
+      The times of one event in two logs, the node's `date`, or the header `Date` of a service differ from this host's
+      clock by more than a few seconds.
     example:
       - its clock is about 5m ahead of this host's
     console:
@@ -377,6 +377,15 @@ findings:
     example:
       - node07 runs another system than was installed
       - /nix/store/...-nixos-system-node07-25.11 instead of /nix/store/...-nixos-system-node07-25.12
+
+  - id: missed-update
+    severity: warning
+    cause: An update has changed other nodes, and skipped this one.
+    remedy: Run `plasmatui update NODE`.
+    recipe: {page: update, heading: Update}
+    seen: The node was named for an update and skipped by its plan, for example because it was off. It is back with the same system.
+    example:
+      - it was skipped by update 7
 
   - id: mirror-degraded
     severity: error

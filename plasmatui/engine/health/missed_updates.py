@@ -1,0 +1,93 @@
+"""Remembers the nodes that an update has skipped while it changed others, until they have caught up."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from plasmatui.engine.state.store import Store
+from plasmatui.journal.memory import Memory
+from plasmatui.model.evidence import accepts_login, unless_future
+from plasmatui.model.facts import SystemKind
+from plasmatui.model.health import MISSED_UPDATE
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import NodeRecord, OperationRecord, UpdateOrder
+from plasmatui.model.step import Phase, PhaseState
+from plasmatui.model.words import OperationState
+
+SKIPPED_BY_UPDATE: Final = "skipped-by-update:"
+"""Journal key prefix, before a node's name."""
+
+
+class _Skip(msgspec.Struct, frozen=True):
+    """The updates that have skipped a node, by their numbers. 0 stands for none.
+
+    Attributes:
+        pending: the last one, as long as it has changed no node. It may have nothing to deploy, or be rolled back.
+        missed: the last one that has changed another node. at: the Unix seconds at which it did.
+        system: the store path that the node ran then, or "" until it is read.
+    """
+
+    pending: int = 0
+    missed: int = 0
+    at: float = 0.0
+    system: str = ""
+
+
+_DECODER: Final = msgspec.msgpack.Decoder(_Skip)
+
+
+class MissedUpdates:
+    def __init__(self, store: Store, memory: Memory) -> None:
+        self._store = store
+        self._memory = memory
+        store.on_row.append(self._on_row)
+
+    def note_skipped(self, record: OperationRecord, nodes: tuple[str, ...]) -> None:
+        """Note the nodes that were named for an operation, and that its plan has skipped."""
+        if isinstance(record.order, UpdateOrder):
+            for node in filter(self._store.states.__contains__, nodes):
+                self._save(node, replace(self._load(node), pending=record.number))
+
+    def evidence(self, state: NodeState) -> tuple[str, ...]:
+        """Return which update a node has missed, once it is back with the same system."""
+        skip, system = self._load(state.name), state.facts.system
+        if not skip.missed or system is None or system.kind is not SystemKind.NIXOS:
+            return ()
+        if system.at < unless_future(skip.at, time.time()) and not state.finding(MISSED_UPDATE):
+            return ()
+        if skip.system not in ("", system.base):
+            self._save(state.name, _Skip(pending=skip.pending))
+            return ()
+        self._save(state.name, replace(skip, system=system.base))
+        return (f"it was skipped by update {skip.missed}",) if accepts_login(state) else ()
+
+    def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
+        if not isinstance(record.order, UpdateOrder) or row.state is not OperationState.DONE:
+            return
+        self._save(row.node, _Skip())
+        if not _has_changed_system(row):
+            return
+        for node, skip in self._memory.read(SKIPPED_BY_UPDATE, _DECODER, _Skip()).items():
+            if skip.pending and skip.pending in (record.number, record.retry_of) and node in self._store.states:
+                self._save(node, _Skip(0, skip.pending, time.time(), _last_system(self._store.states[node])))
+
+    def _load(self, node: str) -> _Skip:
+        return self._memory.read_one(SKIPPED_BY_UPDATE + node, _DECODER.decode, _Skip()) or _Skip()
+
+    def _save(self, node: str, skip: _Skip) -> None:
+        if skip != self._load(node):
+            self._memory.put(SKIPPED_BY_UPDATE + node, msgspec.msgpack.encode(skip))
+
+
+def _has_changed_system(row: NodeRecord) -> bool:
+    is_staged = any(each.phase is Phase.SWITCH and each.state is PhaseState.DONE for each in row.phases)
+    return row.disturbed or is_staged
+
+
+def _last_system(state: NodeState) -> str:
+    system = state.facts.system
+    return system.base if system is not None and system.kind is SystemKind.NIXOS else ""
