@@ -119,6 +119,12 @@ def redundancy_notes(state: NodeState, effects: Collection[Effect]) -> list[str]
     return notes
 
 
+def lacks_boot_partition(state: NodeState) -> bool:
+    """Whether a node has lost a boot partition with a disk. It can reboot, but not install a boot loader on each."""
+    parts = (fault.part for fault in judge(state).faults)
+    return any(part.array.lacks_boot_partition for part in parts if part is not None and part.array is not None)
+
+
 def _worst_of_each_array(parts: Iterable[Part | None]) -> list[ArrayStatus]:
     worst: dict[str, ArrayStatus] = {}
     for part in sorted(parts, key=urgency_of):

@@ -83,12 +83,14 @@ class ArrayStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     Attributes:
         name: as the node's own commands take it.
         evidence: further lines, which the faults of one array share, such as ZFS's own `status:` and `action:`.
+        lacks_boot_partition: a boot partition was lost with the failed disk.
     """
 
     name: str
     state: ArrayState
     role: ArrayRole
     evidence: tuple[str, ...] = ()
+    lacks_boot_partition: bool = False
 
 
 class Part(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -5,7 +5,7 @@ import time
 import pytest
 
 from plasmatui.checks.usage import USAGE_ARGV
-from plasmatui.model.array_repairs import redundancy_notes
+from plasmatui.model.array_repairs import lacks_boot_partition, redundancy_notes
 from plasmatui.model.command import Completed
 from plasmatui.model.hazards import HazardKind, hazards_of
 from plasmatui.model.judgement import judge
@@ -106,6 +106,12 @@ async def test_plan_of_a_reboot_mentions_only_lost_redundancy(site, machine, nam
     await break_storage(site, machine, name)
     assert [words in note for note in redundancy_notes(state_of(site), REBOOT)] == ([True] if words else [])
     assert redundancy_notes(state_of(site), (Effect.HARMLESS,)) == []
+
+
+@pytest.mark.parametrize(("name", "is_lost"), [("pulled", True), ("offline", False)])
+async def test_only_a_disk_that_is_gone_takes_its_boot_partition_along(site, machine, name, is_lost):
+    await break_storage(site, machine, name)
+    assert lacks_boot_partition(state_of(site)) is is_lost
 
 
 async def test_dead_system_disk_raises_one_alert_even_after_a_reboot(site, machine):

@@ -6,12 +6,13 @@ import json
 import pytest
 
 from plasmatui.operations.members import rolling, workloads
-from plasmatui.operations.runner import rollout_hazards
+from plasmatui.operations.runner import hazard_check, rollout_hazards
 from plasmatui.sim.host.commands import table
 from tests.support.days.meanwhile import lose_disk, open_console, output_of, start_typing, stop_service
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
 from tests.support.operator import step_of
+from tests.support.updates import release
 
 PLAIN, UNMONITORED = Shape(), Shape(is_monitored=False)
 SERVICES = Shape(has_voters=True, workers=1)
@@ -217,6 +218,16 @@ def test_rollback_does_not_skip_nodes_that_have_lost_storage():
         ran = scene.type("rollback @all -y --soak 1")
         assert (ran.code, "skipped" in output_of(ran)) == (0, False), ran
         assert all(system.current != old for system, old in zip(systems, before, strict=True))
+
+
+@many
+@pytest.mark.parametrize(("command", "code"), [("update", 3), ("reboot", 0)])
+def test_only_an_update_skips_a_node_whose_mirror_has_lost_a_boot_partition(monkeypatch, command, code):
+    with scene_of(PLAIN) as scene:
+        monkeypatch.setattr(hazard_check, "lacks_boot_partition", lambda state: state.name == scene.node)
+        release(scene.site.quick, 1)
+        ran = scene.type(f"{command} @all -y --soak 1")
+        assert (ran.code, "has lost a boot partition" in output_of(ran)) == (code, bool(code)), ran
 
 
 # A node on which one program hangs

@@ -69,4 +69,5 @@ def _with_evidence(fault: PartFault, evidence: tuple[str, ...]) -> PartFault:
     status = fault.part.array
     if status is None or not _is_of_system_mirror(fault):
         return fault
-    return replace(fault, part=replace(fault.part, array=replace(status, evidence=(*status.evidence, *evidence))))
+    status = replace(status, evidence=(*status.evidence, *evidence), lacks_boot_partition=True)
+    return replace(fault, part=replace(fault.part, array=status))

@@ -11,16 +11,18 @@ from typing import Final, Protocol
 from msgspec.structs import replace
 
 from plasmatui import units
-from plasmatui.model.array_repairs import redundancy_notes
+from plasmatui.model.array_repairs import lacks_boot_partition, redundancy_notes
 from plasmatui.model.busy import Blocker, BlockerKind
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import OF_LOST_STORAGE, accepts_login, unless_future
 from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
+from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.judgement import boot_fault
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodePlan, Step, UnsafeStart
 from plasmatui.model.order import traits_of
 from plasmatui.model.step import Effect, Phase
+from plasmatui.model.traits import Subject
 from plasmatui.model.typist import TYPING_TIMEOUT
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import Kind
@@ -185,12 +187,18 @@ class HazardCheck:
     def _skip_if_storage_is_lost(self, hazards: Iterable[Hazard]) -> None:
         """Nobody reads the plan of a nightly rollout, so it has not accepted this. A retry names no node either."""
         node, context = self._work.node, self._context
+        traits, state = traits_of(context.contract.order), self._work.site.state(node)
         is_named_alone = len(context.peers) == 1 and not context.again
-        lost = [each for each in hazards if each.kind is HazardKind.LOST_STORAGE]
-        if lost and traits_of(context.contract.order).skips_lost_storage and context.unattended and not is_named_alone:
-            context.turns.spare(node)
-            text = f"{_text(lost)} It was skipped. To include it anyway, run the command for {node} alone"
-            raise NodeFailedError(next(filter(self._work.site.state(node).finding, OF_LOST_STORAGE)), text)
+        if not (traits.skips_lost_storage and context.unattended) or is_named_alone:
+            return
+        if lost := [each for each in hazards if each.kind is HazardKind.LOST_STORAGE]:
+            error, why = next(filter(state.finding, OF_LOST_STORAGE)), _text(lost)
+        elif Subject.GENERATION in traits.subjects and lacks_boot_partition(state):
+            error, why = STORAGE_MISSING, f"{node} has lost a boot partition, so its boot loader cannot be written."
+        else:
+            return
+        context.turns.spare(node)
+        raise NodeFailedError(error, f"{why} It was skipped. To include it anyway, run the command for {node} alone")
 
     def _named(self) -> tuple[str, ...] | None:
         """Return the kinds of the reasons that the plan has named. None if it has not recorded them."""
