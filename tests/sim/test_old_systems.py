@@ -9,7 +9,7 @@ from tests.support.days.site import Shape
 from tests.support.updates import release
 
 PLAIN = Shape()
-many = pytest.mark.many
+pytestmark = pytest.mark.many
 
 
 def question_of(scene, line):
@@ -18,7 +18,6 @@ def question_of(scene, line):
     return output_of(scene.type(line))
 
 
-@many
 def test_question_shows_what_changes_and_names_a_downgrade():
     with scene_of(PLAIN) as scene:
         release(scene.site.quick, 1, kernel="6.6.1", of="24.11")
@@ -62,7 +61,6 @@ def test_node_that_was_off_shows_the_update_that_it_has_missed_until_it_catches_
         assert missed(scene) == []
 
 
-@many
 @pytest.mark.parametrize("ending", ["rollback", "nothing to do"])
 def test_missed_update_outlives_the_engine_and_ends_with_another_system_or_an_empty_update(ending):
     with scene_of(PLAIN) as scene:
@@ -78,7 +76,6 @@ def test_missed_update_outlives_the_engine_and_ends_with_another_system_or_an_em
         assert missed(scene) == []
 
 
-@many
 @pytest.mark.parametrize("case", ["not named", "nothing new", "rolled back"])
 def test_node_has_missed_nothing_if_no_other_was_changed_or_it_was_not_named(case):
     with scene_of(PLAIN) as scene:
@@ -91,7 +88,6 @@ def test_node_has_missed_nothing_if_no_other_was_changed_or_it_was_not_named(cas
         assert missed(scene) == []
 
 
-@many
 def test_wrong_clock_is_noticed_without_services():
     with scene_of(PLAIN) as scene:
         scene.fault("clock-skew=300")

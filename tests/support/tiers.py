@@ -67,6 +67,8 @@ LEFT_OUT = (
             *_files("sim", "check_online unattended"),
             *_files("unit/bmc", "consoles discovery outages"),
             *_files("unit/bmc/redfish", "logs readings session tls vendors"),
+            *_files("unit/nix", "endings examples jsonlog progress"),
+            *_files("unit/remote", "crash_traces lldp"),
         ),
     ),
     Group(
@@ -75,7 +77,7 @@ LEFT_OUT = (
             *_files("unit/pxe", "quoting render_command traps"),
             *_files("unit/pxe/images", "bootfiles"),
             *_files("unit/pxe/service", "any_request bootcfg forms gotemplate https matchbox server"),
-            *_files("unit/cli", "boots completion docs limits"),
+            *_files("unit/cli", "boots completion docs limits reading"),
         ),
     ),
     Group(
@@ -95,7 +97,8 @@ LEFT_OUT = (
                 "ui",
                 """boot checks cockpit commandline consoles documented_keys first_steps frames health keeping keys large
                 link logs monkey mouse narrowing nodes pipeline pxe small snapshots themes timeline toasts tour travel
-                typing view_errors console_work first_view mixed_rack people""",
+                typing view_errors console_work first_view mixed_rack people
+                lines moved_sections tails welcome""",
             ),
         ),
     ),
