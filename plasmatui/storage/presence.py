@@ -89,6 +89,11 @@ def parse_presence(answers: Sequence[Completed | None], units: Units | None) -> 
     return Presence(mounted, entries, arrays, imported, _configured_pools(entries or (), units), is_container)
 
 
+def imports_pool(unit: str) -> bool:
+    """Whether this unit imports one pool of the node's configuration, and on NixOS also loads its keys."""
+    return _IMPORT_UNIT.fullmatch(unit) is not None
+
+
 def _configured_pools(fstab: Sequence[FstabEntry], units: Units | None) -> frozenset[str] | None:
     if units is None or any(name in units.loaded for name in _IMPORT_ALL):
         return None

@@ -188,6 +188,18 @@ async def test_silenced_pool_may_be_missing(work):
     assert await work.wait({0: WELL}, storage=Holdings(pools=("tank",))) is None
 
 
+async def test_pool_whose_import_has_failed_is_lost_storage_and_not_a_unit_to_ignore(work):
+    failed = sample(failed=("zfs-import-tank.service",))
+    failure = await work.wait({0: failed}, storage=Holdings(pools=("tank",)))
+    assert (failure.id, "--ignore-unit" in failure.message) == ("storage-missing", False)
+    assert "the pool tank is not imported any more; unit zfs-import-tank.service has failed" in failure.message
+
+
+async def test_failed_import_of_a_pool_that_the_node_never_had_is_a_failed_unit(work):
+    failure = await work.wait({0: sample(failed=("zfs-import-new.service",))})
+    assert (failure.id, "--ignore-unit" in failure.message) == ("activation-failed", True)
+
+
 async def test_own_check_counts_only_if_it_has_passed_before(work):
     assert (await work.remember_health({0: WELL})).checks == ()
     assert await work.wait({0: WELL}, checks=("passed",)) is None

@@ -164,7 +164,11 @@ def _mount_faults(entries: Collection[FstabEntry], finding: str) -> list[PartFau
         by_source.setdefault(entry.pool or entry.source, []).append(entry)
     faults = []
     for first, *others in by_source.values():
-        more = f", and neither are {len(others)} more of {first.pool or 'that device'}" if others else ""
+        more = ""
+        if len(others) == 1:
+            more = f", and neither is {others[0].path}"
+        elif others:
+            more = f", and neither are {len(others)} more of {first.pool or 'that device'}"
         faults.append(_not_mounted(finding, first.path, first.source, more))
     return faults
 

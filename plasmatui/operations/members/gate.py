@@ -39,7 +39,7 @@ from plasmatui.remote.unit_endings import ask_crash_loops, ask_endings, restarts
 from plasmatui.remote.unit_pace import Pace
 from plasmatui.remote.units import Units, read_units
 from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
-from plasmatui.storage.presence import ask_absent_devices, read_presence
+from plasmatui.storage.presence import ask_absent_devices, imports_pool, read_presence
 from plasmatui.text import clean_line
 from plasmatui.trace import private
 from plasmatui.trace.recording import withheld
@@ -294,6 +294,8 @@ async def wait_healthy(
             healthy_since = loop.time()
             work.progress(found[0].text)
             if loop.time() >= deadline:
+                if any(imports_pool(each.subject) for each in found):
+                    found = [*await _lost_with_pools(work, before, sample.units), *found]
                 raise UnhealthyError(await _failure(work, found, offers_ignore=offers_ignore), Faults.of(found))
         elif stays:
             watched = loop.time() - healthy_since
@@ -320,6 +322,12 @@ async def lost_storage(work: NodeWork, before: NodeHealth, units: Units) -> list
         Problem(STORAGE_MISSING, text, part=f"storage {name}", is_hardware=name in without_device)
         for name, text in missing.items()
     ]
+
+
+async def _lost_with_pools(work: NodeWork, before: NodeHealth, units: Units) -> list[Problem]:
+    """Return the storage that is known to be lost. A pool's unit fails without its disks or its key, and is then only
+    the symptom."""
+    return [each for each in await lost_storage(work, before, units) if each.id == STORAGE_MISSING]
 
 
 def _are_settled(sample: Sample, before: NodeHealth) -> bool:
@@ -358,7 +366,8 @@ async def _failure(work: NodeWork, found: list[Problem], *, offers_ignore: bool)
     if subject := next((each.subject for each in found if each.subject), ""):
         service = work.site.inventory().services.get(subject)
         unit = service.unit_name if service is not None else subject
-        if service is None and offers_ignore:
+        # Ignoring the unit would not bring its storage back.
+        if service is None and offers_ignore and found[0].id != STORAGE_MISSING:
             summary += f". {how_to_ignore(unit)}"
         argv = ("journalctl", f"--unit={unit}", "--lines=3", "--output=cat", "--no-pager")
         with contextlib.suppress(CommandError):
