@@ -75,7 +75,7 @@ def _of_nix(rules: Sequence[dict[str, str]], remedy: str) -> str:
 
 def _general_cause(cause: str) -> str:
     """Return a cause without the parts that only quote a message."""
-    return _in_general(re.sub(r" during this: \{what\}|^\{why\}$", "", cause)).rstrip(".")
+    return _in_general(re.sub(r" during this step: \{what\}|^\{why\}$", "", cause)).rstrip(".")
 
 
 def _in_general(text: str) -> str:

@@ -45,7 +45,8 @@ kinds:
 
   - cause: Secure Boot refuses a file
     match: (?:by|due to) secure ?boot|secure ?boot (?:forbids|policy|violation)|security (?:policy )?violation|key was rejected
-    remedy: Check whether Secure Boot is on, and that loader, kernel and modules are signed with a key that it trusts.
+    remedy: >-
+      Check whether Secure Boot is on, and that the loader, kernel and modules are signed with a key that it trusts.
     example: 'error: prohibited by secure boot policy.'
 
   - cause: A signature is not accepted
@@ -77,9 +78,9 @@ kinds:
     remedy: Compare the file (`file FILE`) with the machine's architecture and processor, and with UEFI or BIOS mode.
     example: 'chroot: failed to run command /bin/sh: Exec format error'
 
-  - cause: A library is missing or of another version
+  - cause: A library is missing or has the wrong version
     match: shared (?:librar|object)|(?:undefined|unknown) symbol|symbol \S+ not found|glibc_|importerror|no module named
-    remedy: Check that the image or initrd has the library or module, and that all its parts are of the same build.
+    remedy: Check that the image or initrd has the library or module, and that all its parts come from the same build.
     example: 'error: symbol `grub_calloc'' not found.'
 
   - cause: A command is missing
@@ -100,7 +101,7 @@ kinds:
 
   - cause: A file system is read-only
     match: read-?only file ?system|\berofs\)|write.protected|remounting .{0,20}read-only
-    remedy: See how it is mounted (`findmnt`), and whether the kernel reported errors of the disk before (`dmesg`).
+    remedy: See how it is mounted (`findmnt`), and whether the kernel reported disk errors earlier (`dmesg`).
     example: 'mkdir: cannot create directory /var/lib/x: Read-only file system'
 
   - cause: A login or key is refused
@@ -138,12 +139,13 @@ kinds:
     remedy: Check the reported file or argument against the manual for the program's version.
     example: 'netplan: unknown key ''gateway'' in 50-net.yaml'
 
-  - cause: Versions do not fit together
+  - cause: Versions are incompatible
     match:
       - too (?:old|new)|incompatible|version mismatch|(?:unsupported|unknown|wrong) (?:\w+ )?(?:version|feature)
       - (?:newer|older|later|minimum) version|(?:>=|at least|version) v?\d[\w.]* (?:or \w+ )?(?:is )?(?:required|needed)
       - requires? (?:\S+ )?(?:version|>=|at least v?\d+\.)|no longer (?:supported|exists)|has been (?:removed|renamed)
-    remedy: Compare the versions of the program and of what it reads or needs; use a newer image, or the former version.
+    remedy: >-
+      Compare the versions of the program and of what it reads or needs; use a newer image, or the previous version.
     example: 'libblkid >= 2.40.1 is required to check for existing filesystems'
 
   - cause: A user or group is missing
@@ -157,6 +159,6 @@ kinds:
       - (?:bad|read) super ?block|can't find \w+ filesystem
     reason: false
     remedy: >-
-      Compare device, type and options of the mount (`root=`, fstab, fileSystems) with the machine's disks (`lsblk -f`),
+      Compare the mount's device, type and options (`root=`, fstab, fileSystems) with the machine's disks (`lsblk -f`),
       and check that the kernel has the file system's driver. `dmesg` may have the reason.
     example: 'mount: /data: wrong fs type, bad option, bad superblock on /dev/sdb1'

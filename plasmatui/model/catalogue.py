@@ -50,6 +50,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """All that is known about one finding.
 
     Attributes:
+        title: its cause in a few words, for tiles and lists. A site's own findings have none, and show their id.
         remedy: what a person can check or repair. The command that follows is left to the next step.
         command: has no effect, since `repairs.py` has the commands. A site's own findings may still have the key.
         recipe: the steps that `F` opens if no order helps. Without it, `F` opens the finding's own section.
@@ -77,6 +78,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     recipe: Recipe | None = None
     disk_recipe: Recipe | None = None
     fails_again: bool = False
+    title: str = ""
 
     @property
     def lines(self) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ class Recipe(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 class FindingKind(msgspec.Struct, frozen=True):
     """An entry of the catalogue. `remedy` is a sentence that says what to do, with the key or command.
-    `command`, `machine`, `verdict`, `recipe`, `disk_recipe`: see `catalogue.Entry`."""
+    `command`, `machine`, `verdict`, `recipe`, `disk_recipe`, `title`: see `catalogue.Entry`."""
 
     id: str
     severity: Severity
@@ -26,6 +26,7 @@ class FindingKind(msgspec.Struct, frozen=True):
     verdict: Verdict = Verdict.FAILED
     recipe: Recipe | None = None
     disk_recipe: Recipe | None = None
+    title: str = ""
 
     def recipe_for(self, part: Part | None) -> Recipe:
         """Return the section of the manual that helps with this part."""

@@ -2,16 +2,27 @@
 
 from __future__ import annotations
 
-from plasmatui.model.catalogue import entries
+from plasmatui.model.catalogue import Entry, entries
 from plasmatui.model.findingkind import FindingKind
 
 
+def _kind(entry: Entry) -> FindingKind:
+    return FindingKind(
+        id=entry.id,
+        severity=entry.severity,
+        cause=entry.cause,
+        remedy=entry.remedy,
+        command=entry.command,
+        machine=entry.machine,
+        verdict=entry.verdict,
+        recipe=entry.recipe,
+        disk_recipe=entry.disk_recipe,
+        title=entry.title,
+    )
+
+
 def _kinds(*, step_error: bool) -> dict[str, FindingKind]:
-    chosen = (e for e in entries() if e.step_error is step_error)
-    return {
-        e.id: FindingKind(e.id, e.severity, e.cause, e.remedy, e.command, e.machine, e.verdict, e.recipe, e.disk_recipe)
-        for e in chosen
-    }
+    return {entry.id: _kind(entry) for entry in entries() if entry.step_error is step_error}
 
 
 FINDINGS: dict[str, FindingKind] = _kinds(step_error=False)

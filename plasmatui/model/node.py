@@ -94,7 +94,8 @@ class ConsoleState(msgspec.Struct, frozen=True):
 class Finding(msgspec.Struct, frozen=True):
     """A problem of a node, from the catalogue in `model.findings`. `subjects`: what each line of evidence is about,
     for findings about parts and services. `parts`: the names of the parts. `is_polled`: it comes from the answers of
-    services, and not from log lines. An expired certificate or a wrong clock can show in either."""
+    services, and not from log lines. An expired certificate or a wrong clock can show in either.
+    `operation`: the number of the operation that it is about, such as a missed update; 0 for none."""
 
     id: str
     severity: Severity
@@ -105,6 +106,7 @@ class Finding(msgspec.Struct, frozen=True):
     parts: tuple[str, ...] = ()
     subjects: tuple[Part, ...] = ()
     is_polled: bool = False
+    operation: int = 0
 
 
 class StageState(msgspec.Struct, frozen=True):

@@ -39,6 +39,16 @@ class PartKind(StrEnum):
     SOURCE = "source"
 
 
+class Defect(StrEnum):
+    """The cause of a part's fault, where that is known more exactly than its finding says."""
+
+    KEY_REFUSED = "key-refused"
+    HOST_KEY_CHANGED = "host-key-changed"
+    NO_INPUT_POWER = "no-input-power"
+    DISK_GONE = "disk-gone"
+    """The disk of a file system is no longer there."""
+
+
 class ArrayState(StrEnum):
     """What is wrong with an array or pool, the most urgent first."""
 
@@ -127,6 +137,7 @@ class Part(msgspec.Struct, frozen=True, omit_defaults=True):
     model: str = ""
     detail: str = ""
     array: ArrayStatus | None = None
+    defect: Defect | None = None
 
     @property
     def short_name(self) -> str:

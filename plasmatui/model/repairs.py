@@ -30,6 +30,7 @@ from plasmatui.model.operation import (
     UndrainOrder,
     UpdateOrder,
 )
+from plasmatui.model.parts import Defect
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import PowerAction
 
@@ -94,6 +95,7 @@ class Treatment:
         is_seen_at_once: no later reading of the node changes the cause, so its step does not wait for one.
         is_beside_repairs: `recover` does nothing about it, and goes on to the node's next cause.
         same_fact_as: the findings whose headline already states `fact`.
+        title: the cause in a few words, if a node's life signs show it. It replaces the headline "down".
     """
 
     fact: str
@@ -108,6 +110,7 @@ class Treatment:
     is_seen_at_once: bool = False
     is_beside_repairs: bool = False
     same_fact_as: tuple[str, ...] = ()
+    title: str = ""
 
 
 _ASK: Final = "Check that nobody is working on it."
@@ -115,6 +118,7 @@ _ON_PURPOSE: Final = "Before you power it on, rule out a UPS shutdown, fencing, 
 _FIX_UNIT: Final = "Fix the cause before you start the unit again."
 _FOR_SERVICES: Final = (Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK)
 _LOCKED: Final = "NODE is waiting for its disk passphrase."
+_AT_PROMPT: Final = "waiting for passphrase"
 _CHECK_SHARED: Final = "Check the switch and the power feed."
 _IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows that it has hung."
 
@@ -126,7 +130,9 @@ TREATMENTS: Final = {
         AFTER_COMMAND,
     ),
     Cause.SHUT_DOWN: Treatment("NODE was shut down cleanly.", _ON_PURPOSE, DOWN, POWER_ON, repairs=(Repair.POWER_ON,)),
-    Cause.FIRMWARE_SETUP: Treatment("NODE is in its firmware setup.", _ASK, DOWN, BOOT_DISK, needs_bmc=True),
+    Cause.FIRMWARE_SETUP: Treatment(
+        "NODE is in its firmware setup.", _ASK, DOWN, BOOT_DISK, needs_bmc=True, title="in firmware setup"
+    ),
     Cause.CONSOLE_IN_USE: Treatment(
         "Someone is typing on the console of NODE.", "Unless that is you, let them finish.", CONSOLE, RECOVER
     ),
@@ -147,9 +153,11 @@ TREATMENTS: Final = {
         RECOVER,
         repairs=(Repair.LAST_GOOD,),
     ),
-    Cause.PASSPHRASE: Treatment(_LOCKED, "Enter it on its console.", UNLOCK, RECOVER, True, (Repair.UNLOCK,)),
+    Cause.PASSPHRASE: Treatment(
+        _LOCKED, "Enter it on its console.", UNLOCK, RECOVER, True, (Repair.UNLOCK,), title=_AT_PROMPT
+    ),
     Cause.PASSPHRASE_NOT_STORED: Treatment(
-        _LOCKED, "No passphrase is stored for it, so enter it on its console.", UNLOCK
+        _LOCKED, "No passphrase is stored for it, so enter it on its console.", UNLOCK, title=_AT_PROMPT
     ),
     Cause.SHARED_OUTAGE: Treatment(
         "NODE became unreachable at the same time as other nodes.",
@@ -200,6 +208,7 @@ TREATMENTS: Final = {
         is_clear=True,
         repairs=(Repair.REBOOT,),
         is_seen_at_once=True,
+        title="kernel locked up",
     ),
     Cause.BUSY: Treatment(
         "SSH login to NODE fails, but its console is still printing.",
@@ -315,12 +324,18 @@ TREATMENTS: Final = {
 
 PROVEN_SYSTEM_FAILS: Final = replace(
     TREATMENTS[Cause.BOOT],
-    by_hand="Its last known generation has worked, so check its disks, and try `plasmatui power cycle NODE`. "
-    "`recover` may downgrade it, and an older system may not understand its data.",
+    by_hand="This generation has booted before, so check its disks and try `plasmatui power cycle NODE` first. "
+    "If that fails, `recover` may boot an older generation, which may not understand the node's newer data.",
     recipe=NO_BOOT,
     is_clear=False,
 )
 """The treatment of `Cause.BOOT` if the generation that fails to boot has worked before."""
+
+FOR_LOGIN: Final = {
+    Defect.KEY_REFUSED: "Log in on its console and add the public key to authorized_keys, or correct `ssh.key`.",
+    Defect.HOST_KEY_CHANGED: "Check on its console whether it was reinstalled, or another machine has its address.",
+}
+"""What to do for `Cause.LOGIN` if sshd answers, so that the network is not at fault."""
 
 FOR_WHOLE_OUTAGE: Final = f"{_CHECK_SHARED} Power-cycle a node only if its own console shows that it has hung."
 """What to do about several nodes of `Cause.SHARED_OUTAGE`. It has no command, which would restart them all."""

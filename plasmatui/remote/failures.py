@@ -8,6 +8,7 @@ import socket
 import asyncssh
 
 from plasmatui.model.command import CommandError
+from plasmatui.model.parts import Defect
 from plasmatui.text import clean_line
 
 _CHECK_SSHD = "Check that sshd runs there and can be reached"
@@ -47,6 +48,13 @@ class AgentGoneError(ConnectError):
             "command in a login that has an agent, and the engine will use that agent. Or set `ssh.key`",
             Why.DENIED,
         )
+
+
+def login_defect(error: CommandError) -> Defect | None:
+    """Return what is wrong on the node, if a failed login shows it. A missing agent is a fault of this host."""
+    if not isinstance(error, ConnectError) or isinstance(error, AgentGoneError):
+        return None
+    return {Why.DENIED: Defect.KEY_REFUSED, Why.HOST_KEY: Defect.HOST_KEY_CHANGED}.get(error.why)
 
 
 def explained(error: Exception, where: str, login: str, limit: float) -> ConnectError:

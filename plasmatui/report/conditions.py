@@ -51,6 +51,8 @@ class Condition(StrEnum):
         """Return what follows a number of nodes: `down`, `need a part`."""
         if self is Condition.NEEDS_PART:
             return "needs a part" if nodes == 1 else "need a part"
+        if self is Condition.UNWATCHED:
+            return "partly monitored"
         return "in rescue" if self is Condition.RESCUE else str(self)
 
 

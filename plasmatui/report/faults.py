@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui import units
+from plasmatui.model.diagnosis import Evidence, diagnose
 from plasmatui.model.health import (
     DISK_FAILING,
     DISK_FULL,
@@ -20,11 +21,14 @@ from plasmatui.model.health import (
     POWER_LOST,
     RESTARTED,
     STORAGE_MISSING,
+    kind_of,
 )
 from plasmatui.model.judgement import FRESH, Fault, boot_fault, judge
 from plasmatui.model.node import Finding, NodeState
-from plasmatui.model.parts import ArrayRole, ArrayState, Part, PartKind, Verdict
+from plasmatui.model.parts import ArrayRole, ArrayState, Defect, Part, PartKind, Verdict
+from plasmatui.model.repairs import TREATMENTS
 from plasmatui.model.why_off import OffReason
+from plasmatui.model.words import Severity
 from plasmatui.report.conditions import OF_VERDICT, colour_of, sign_of
 from plasmatui.report.finding import SHOWN, TO_FIX, gist, page_line
 from plasmatui.report.glyphs import SEVERITY, Glyphs
@@ -34,6 +38,13 @@ from plasmatui.text import clean_line
 _OF_SERVICES: Final = {"service-unhealthy": "unhealthy", "service-silent": "not responding"}
 """Findings whose subjects are services."""
 _OF_PARTS: Final = {DISK_FULL: "full", DISK_FAILING: "failing", STORAGE_MISSING: "missing", PART_SILENCED: "silenced"}
+_OF_DEFECTS: Final = {
+    Defect.KEY_REFUSED: "SSH key refused",
+    Defect.HOST_KEY_CHANGED: "SSH host key changed",
+    Defect.NO_INPUT_POWER: "has no input power",
+    Defect.DISK_GONE: "disk missing",
+}
+"""That of a login stands alone. The others follow the name of their part."""
 _OF_ARRAYS: Final = {
     ArrayState.SUSPENDED: "suspended",
     ArrayState.STOPPED: "stopped",
@@ -56,7 +67,10 @@ _LONGEST_NAME: Final = 11
 
 
 def words_of(finding: str) -> str:
-    """Return the id of a finding as words: `no DHCP answer`."""
+    """Return the title of a finding's id, such as `BMC password refused`. Without one, spell the id as words."""
+    kind = kind_of(finding)
+    if kind is not None:
+        return kind.title
     return " ".join(_SPELLED.get(word, word) for word in finding.split("-"))
 
 
@@ -147,11 +161,13 @@ def fits_on_tile(part: Part) -> bool:
 def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
     """Name the first of these faults in a few words, and count further parts: `down`, `PSU2 fault +1`."""
     finding = faults[0].finding
-    if finding.id == NODE_DOWN:
-        return "down"
+    if finding.id in (NODE_DOWN, LOGIN_LOST):
+        return _cause_of_silence(state, faults[0]) or words_of(finding.id)
+    if finding.operation:
+        return f"{words_of(finding.id)} {finding.operation}"
     if finding.id == POWER_LOST:
         reasons = state.why_off.reasons if state.why_off is not None else ()
-        return next((words for reason, words in _WHY_OFF.items() if reason in reasons), "powered off")
+        return next((words for reason, words in _WHY_OFF.items() if reason in reasons), words_of(POWER_LOST))
     if are_crashed_checks(faults[:1]):
         return "monitoring failed"
     if _named_part(faults[0]) is not None:
@@ -170,8 +186,20 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
     return words_of(finding.id)
 
 
+def _cause_of_silence(state: NodeState, fault: Fault) -> str:
+    """Return the title of what keeps a node from accepting a login, or "" if nothing shows a cause."""
+    signs = state.signs
+    cause = diagnose(Evidence(signs=signs, accepts_login=False, waits_for_passphrase=signs.passphrase is not None))
+    if cause is not None and (title := TREATMENTS[cause].title):
+        return title
+    defect = None if fault.part is None else fault.part.defect
+    return "" if defect is None else _OF_DEFECTS[defect]
+
+
 def _state_of(part: Part, faults: Sequence[Fault]) -> str:
     id_ = next(each.finding.id for each in faults if each.part == part)
+    if part.defect is not None and id_ != PART_SILENCED:
+        return _OF_DEFECTS[part.defect]
     if part.array is not None and part.array.state in _OF_ARRAYS:
         return _OF_ARRAYS[part.array.state]
     is_of_mirror = part.array is None or part.array.role is ArrayRole.SYSTEM_MIRROR
@@ -213,10 +241,11 @@ def headlines(glyph: Glyphs, state: NodeState, faults: Sequence[Fault], now: flo
 
 
 def _kind_of(part: Part) -> str:
+    kind = part.kind.replace("-", " ")
     if part.array is None or part.kind is PartKind.DISK:
-        return words_of(part.kind)
+        return kind
     is_pool = part.array.role is ArrayRole.ZFS_POOL or part.array.state is ArrayState.FULL
-    return "pool" if is_pool else words_of(part.kind)
+    return "pool" if is_pool else kind
 
 
 def _title(part: Part) -> str:
@@ -259,12 +288,18 @@ def _readings(glyph: Glyphs, finding: Finding, now: float, *, whole: bool) -> li
     return [text_line((f"   {glyph['sep']} ", "role-muted"), (line, ""), hang=5) for line in evidence]
 
 
+def _is_consequence(finding: Finding) -> bool:
+    """Whether a boot's error only follows from another one. The diagnosis then reports it as information."""
+    kind = kind_of(finding.id)
+    return finding.severity is Severity.INFO and kind is not None and kind.severity is Severity.ERROR
+
+
 def _advice(finding: Finding, *, whole: bool) -> list[TextLine]:
     """Return the remedy with the id that `explain` takes, and the gist of the log lines that `_readings` omits."""
     remedy = text_line(
         (f"   {TO_FIX}: ", "role-busy"), (finding.remedy, ""), (f" ({finding.id})", "role-muted"), hang=3
     )
-    lines = [remedy] if finding.remedy else []
+    lines = [remedy] if finding.remedy and (whole or not _is_consequence(finding)) else []
     if whole:
         lines.append(page_line(finding.id))
     elif not finding.subjects:

@@ -14,6 +14,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState
 from plasmatui.model.judgement import Fault, judge
+from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.messages import group_messages
 from plasmatui.model.next_step import NextStep, Wait
 from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState, StageState
@@ -188,6 +189,7 @@ def _of_findings(
     holds_system: bool,
     why_off: WhyOff | None,
     units_down: UnitsDown,
+    signs: LifeSigns,
 ) -> tuple[Problem, ...]:
     """The screen makes the list again after each change. To judge 1000 silent nodes each time would delay keys."""
     bmc, console = links
@@ -200,6 +202,7 @@ def _of_findings(
         holds_system=holds_system,
         why_off=why_off,
         units_down=units_down,
+        signs=signs,
     )
     return tuple(_of_node(state))
 
@@ -210,7 +213,14 @@ def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
     for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
         links = (state.bmc.finding, state.console.finding)
         for own in _of_findings(
-            state.name, state.findings, links, state.stage, state.holds_system, state.why_off, state.units_down
+            state.name,
+            state.findings,
+            links,
+            state.stage,
+            state.holds_system,
+            state.why_off,
+            state.units_down,
+            state.signs,
         ):
             # Nodes with different services are still one problem, and nodes with different parts or units are not.
             is_of_services = any(part.kind is PartKind.SERVICE for part in own.finding.subjects)

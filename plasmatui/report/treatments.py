@@ -25,6 +25,7 @@ from plasmatui.model.repairs import (
     DOWN,
     FAILED_OPERATION,
     FOR_CRASHED_CHECK,
+    FOR_LOGIN,
     MISSING_STORAGE,
     POWER_CYCLE,
     PROVEN_SYSTEM_FAILS,
@@ -62,9 +63,17 @@ def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None
     if explained is None and failure is not None:
         explained = _explained_by_failure(cause, failure, by_hand, is_rented=is_rented)
     step = explained or _first_untried(state, cause, treatment, by_hand)
-    if cause in _MAY_BE_CABLE and isinstance(step, ByHand) and (ports := last_known_ports(state)):
+    may_be_cable = cause in _MAY_BE_CABLE and not _login_repair(state)
+    if may_be_cable and isinstance(step, ByHand) and (ports := last_known_ports(state)):
         return replace(step, notes=(*step.notes, ports))
     return step
+
+
+def _login_repair(state: NodeState) -> str:
+    """Return what to do about a login that fails for a known reason, or ""."""
+    lost = state.finding(LOGIN_LOST)
+    defects = (part.defect for part in lost.subjects) if lost is not None else ()
+    return next((FOR_LOGIN[defect] for defect in defects if defect is not None), "")
 
 
 def _has_no_unit_to_start(state: NodeState) -> bool:
@@ -78,6 +87,8 @@ def _has_no_unit_to_start(state: NodeState) -> bool:
 def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
     if cause is Cause.BOOT and state.proven_system_fails:
         return PROVEN_SYSTEM_FAILS
+    if cause is Cause.LOGIN and (repair := _login_repair(state)):
+        return dataclasses.replace(TREATMENTS[cause], by_hand=repair, same_fact_as=(LOGIN_LOST,))
     if cause is Cause.LOGIN and state.signs.console_moves and not state.signs.answers:
         fact = "The console of NODE is still active, so only its network may have failed."
         return dataclasses.replace(TREATMENTS[cause], fact=fact, command=POWER_CYCLE, needs_bmc=True)

@@ -4,6 +4,7 @@ import pytest
 
 from plasmatui.checks.filesystems import EXT4_ARGV
 from plasmatui.model.bmc import STORAGE, SensorReading
+from plasmatui.model.command import Completed
 from plasmatui.nix import mirrors
 from plasmatui.storage.mount_origin import FINISH_ARGV
 from tests.engine import test_on_call
@@ -41,6 +42,15 @@ async def test_a_vanished_disk_is_a_fault_until_it_is_back(site, machine):
     machine.mounts = MOUNTS + DATA
     machine.failed_units = "[]"
     assert await site.told(200) == [["RESOLVED n001: file-system-failed /data", "RESOLVED n001: storage-missing /data"]]
+
+
+@pytest.mark.parametrize(("is_there", "title"), [(True, "/data missing"), (False, "/data disk missing")])
+async def test_unmounted_file_system_says_whether_its_disk_is_gone(site, machine, is_there, title):
+    machine.fstab += f"{DISK} /data xfs defaults 0 2\n"
+    machine.failures[DISK] = Completed(0 if is_there else 1)
+    assert await site.told(ROUND) == MISSING
+    assert f"n001: {title}" in site.messages[-1]
+    assert ("the device is gone" in site.messages[-1]) is not is_there
 
 
 async def test_an_entry_that_leaves_fstab_is_removed_and_not_resolved(site, machine):

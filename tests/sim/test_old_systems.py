@@ -56,6 +56,7 @@ def test_node_that_was_off_shows_the_update_that_it_has_missed_until_it_catches_
         miss_update(scene)
         (step,) = scene.day.owner.steps()
         assert (step["kind"], step["then"], "update 2" in step["text"]) == ("by-hand", "plasmatui update node02", True)
+        assert "missed update 2" in scene.type("nodes NODE").out
         assert (scene.type("health --systems").code, scene.site.alerts) == (0, [])
         assert scene.type("update NODE -y --soak 1").code == 0
         assert missed(scene) == []

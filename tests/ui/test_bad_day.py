@@ -82,7 +82,7 @@ def test_the_legend_has_a_different_sign_for_each_condition(glyph):
         ((part("storage-missing", "/srv", PartKind.FILE_SYSTEM),), "/srv missing"),
         ((part("disk-full", "/srv", PartKind.FILE_SYSTEM),), "/srv full"),
         ((part("part-failed", "Physical Disk 0:1:3", PartKind.DISK),), "disk fault"),
-        ((part("mirror-degraded", "", PartKind.ARRAY),), "mirror degraded"),
+        ((part("mirror-degraded", "", PartKind.ARRAY),), "array degraded"),
     ],
 )
 def test_a_tile_names_the_part_until_the_node_boots(faults, words):
@@ -104,7 +104,7 @@ async def test_down_and_needs_a_part_differ_and_the_command_agrees(cockpit):
     async with cockpit(world, (120, 35), grid=True) as ui:
         await ui.settle(lambda: "The node is still serving." in ui.text())
         lines = ui.text().splitlines()
-        counts = "⊘ 1 down  ◪ 2 need a part  ▽ 1 unwatched"
+        counts = "⊘ 1 down  ◪ 2 need a part  ▽ 1 partly monitored"
         assert counts in lines[0]
         assert ui.text().count("1 down") == 1
         listed = [(each.subject, each.state) for each in ui.context.problems]
@@ -133,7 +133,7 @@ async def test_a_fault_is_whole_and_boots_of_other_nodes_do_not_move_it(cockpit,
         assert f"disk sdb  serial {SERIAL}  for 12m" in ui.text()
         before = (panes.detail.region[:3], panes.detail.pane.lines[:8])
         world.change("node11", stage=BOOTING)
-        await ui.settle(lambda: "1 booting" in ui.text() and "DHCP · TFTP" in ui.text())
+        await ui.settle(lambda: "◐ 1" in ui.text() and "DHCP · TFTP" in ui.text())
         assert (panes.detail.region[:3], panes.detail.pane.lines[:8]) == before
 
 

@@ -114,9 +114,9 @@ async def test_nodes_share_an_entry_only_with_the_same_cause_and_step(cockpit):
     async with cockpit(world, (160, 48), grid=True) as ui:
         await ui.settle(lambda: "overheated" in ui.main.view.problems.text)
         assert squeezed(ui.main.view.problems.text)[:3] == [
-            "⊘ node07 overheated since 22:10 F review power on",
-            "⊘ node[08-09] AC lost since 22:10 ! F power on",
-            "⊘ node10 AC lost since 22:10 F review power on",
+            "⊘ node07 overheated since 22:10 F check and power on",
+            "⊘ node[08-09] AC lost since 22:10 ! then F power on",
+            "⊘ node10 AC lost since 22:10 F check and power on",
         ]
         assert step_for(ui.context, ("node07", "node08", "node09")).nodes == ("node08", "node09")
         await ui.press("exclamation_mark", "down", "F")
@@ -224,7 +224,7 @@ async def test_a_clean_shutdown_is_named_before_the_node_is_switched_on(cockpit,
     world = three_faults()
     world.states["node08"] = replace(world.states["node08"], signs=LifeSigns(last_screen=LastScreen.SHUTDOWN))
     async with cockpit(world, (160, 48), grid=True, read_only=read_only) as ui:
-        await ui.settle(lambda: "F review power on" in ui.main.view.problems.text)
+        await ui.settle(lambda: "F check and power on" in ui.main.view.problems.text)
         await ui.press("n", "F")
         assert ui.act == ("" if read_only else "power")
         assert "node08 was shut down cleanly." in (ui.dialog.pane if read_only else ui.dialog.body).text

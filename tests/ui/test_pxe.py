@@ -6,6 +6,7 @@ import msgspec
 
 from plasmatui.client import EngineError
 from plasmatui.model import wire
+from plasmatui.model.checks import CheckState
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity
 from plasmatui.paths import state_root
@@ -232,6 +233,16 @@ async def test_a_service_opens_its_log(cockpit) -> None:
         await ui.settle(lambda: ui.main.view_name == "logs")
         await ui.press("escape", "escape")
         await ui.settle(lambda: ui.main.view_name == "boot")
+
+
+async def test_images_that_are_served_from_elsewhere_are_not_called_missing(cockpit) -> None:
+    world = FakeWorld()
+    world.images = wire.Images("/srv/boot", NOW)
+    world.pxe_services = wire.PxeServices((wire.PxeService("images", "", CheckState.OK, "2 images are served"),), NOW)
+    async with cockpit(world, (160, 40)) as ui:
+        await ui.press("6")
+        await ui.settle(lambda: "2 images are served" in ui.text() and "not published by plasmatui" in ui.text())
+        assert "is published" not in ui.text()
 
 
 async def test_a_missing_image_is_a_problem(cockpit) -> None:

@@ -26,6 +26,7 @@ from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
 from plasmatui.operations.runner.hazard_check import with_hazards
 from plasmatui.report.operation_steps import run
+from plasmatui.ui.dialogs.waiting import WaitingDialog
 from plasmatui.ui.nodes.remedies import RESCUE, label_of, offered, step_for
 from plasmatui.ui.screens.docs import DocsScreen
 from tests.support.states import LOST_MAINS
@@ -59,6 +60,19 @@ async def test_a_small_screen_explains_in_the_lines_that_are_free(cockpit) -> No
         await ui.press("F", "i")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
         assert ui.world.of(wire.PlanOrder)[0].nodes == ("node01",)
+
+
+async def test_key_opens_a_dialog_that_waits_for_the_planner(cockpit) -> None:
+    async with cockpit() as ui:
+        ui.world.change("node01", stage=STOPPED, findings=(MISSING,), plan_checks=())
+        await ui.settle(lambda: "There is no kernel." in ui.text())
+        await ui.press("F")
+        await ui.settle(lambda: isinstance(ui.app.screen, WaitingDialog) and "[ esc: close ]" in ui.text())
+        await ui.press("y")
+        assert isinstance(ui.app.screen, WaitingDialog)
+        ui.world.change("node01", plan_checks=None)
+        await ui.settle(lambda: not isinstance(ui.app.screen, WaitingDialog) and ui.app.screen.is_modal)
+        assert not ui.world.of(wire.StartOrder)
 
 
 async def test_the_key_runs_the_command_that_a_remedy_names(cockpit) -> None:

@@ -200,15 +200,17 @@ def drain_findings(expected: Expected, running: Collection[str], now: float) -> 
 def _ending(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
     """Return findings for certificates that have expired or expire soon."""
     days: dict[int, list[str]] = {}
-    ended: list[str] = []
+    expired: dict[float, list[str]] = {}
     for each in found:
         if each.ends and each.ends <= now:
-            ended.append(
-                f"{each.service}: its certificate has expired, so only connections that were already open still work"
-            )
+            expired.setdefault(each.ends, []).append(each.service)
         elif each.ends and each.ends < now + SOON:
             days.setdefault(int((each.ends - now) // 86400), []).append(each.service)
     lines = [f"{', '.join(names)}: the certificate expires in {count} days" for count, names in sorted(days.items())]
+    ended = [
+        f"{', '.join(names)}: valid until {units.dated(end)}, so only connections that were already open still work"
+        for end, names in sorted(expired.items())
+    ]
     findings = {"certificate-expired": ended, "certificate-ends-soon": lines}
     return {id_: _finding(id_, now, evidence) for id_, evidence in findings.items() if evidence}
 

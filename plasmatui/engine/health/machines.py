@@ -190,7 +190,9 @@ class Machines:
         for finding in findings.values():
             self._tell(node, FindingRaised(finding))
 
-    def report(self, node: str, id_: str, evidence: tuple[str, ...], subject: Part | None = None) -> None:
+    def report(
+        self, node: str, id_: str, evidence: tuple[str, ...], subject: Part | None = None, *, operation: int = 0
+    ) -> None:
         """Raise or update a finding about a node as a whole. Without evidence, end it."""
         state = self._store.states.get(node)
         if state is None:
@@ -203,7 +205,7 @@ class Machines:
         elif before is None or (before.evidence, before.subjects) != (evidence, subjects):
             kind = FINDINGS[id_]
             finding = Finding(id_, kind.severity, kind.cause, kind.remedy, time.time(), evidence, subjects=subjects)
-            self._tell(node, FindingRaised(finding))
+            self._tell(node, FindingRaised(msgspec.structs.replace(finding, operation=operation)))
 
     def _tell(self, node: str, payload: FindingRaised | FindingCleared) -> None:
         self._store.tell(node, SOURCE, payload)
@@ -290,7 +292,8 @@ class Machines:
             self._compare(state)
         for id_, evidence in self.restarts.findings(node).items():
             self.report(node, id_, evidence)
-        self.report(node, MISSED_UPDATE, self.missed_updates.evidence(state))
+        missed = self.missed_updates.missed_by(state)
+        self.report(node, MISSED_UPDATE, (f"it was skipped by update {missed}",) if missed else (), operation=missed)
         self.signs.observe(node)
         self._attempts.observe(self._store.states[node])
         if not self.has_services(node) and (health := self._health(self._store.states[node])) is not state.health:

@@ -52,18 +52,18 @@ class MissedUpdates:
             for node in filter(self._store.states.__contains__, nodes):
                 self._save(node, replace(self._load(node), pending=record.number))
 
-    def evidence(self, state: NodeState) -> tuple[str, ...]:
-        """Return which update a node has missed, once it is back with the same system."""
+    def missed_by(self, state: NodeState) -> int:
+        """Return the number of the update that a node has missed, once it is back with the same system. Otherwise 0."""
         skip, system = self._load(state.name), state.facts.system
         if not skip.missed or system is None or system.kind is not SystemKind.NIXOS:
-            return ()
+            return 0
         if system.at < unless_future(skip.at, time.time()) and not state.finding(MISSED_UPDATE):
-            return ()
+            return 0
         if skip.system not in ("", system.base):
             self._save(state.name, _Skip(pending=skip.pending))
-            return ()
+            return 0
         self._save(state.name, replace(skip, system=system.base))
-        return (f"it was skipped by update {skip.missed}",) if accepts_login(state) else ()
+        return skip.missed if accepts_login(state) else 0
 
     def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
         if not isinstance(record.order, UpdateOrder) or row.state is not OperationState.DONE:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from plasmatui.checks.filesystems import FILE_SYSTEMS
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.health import DISK_FULL, STORAGE_MISSING, STORAGE_NOT_MOUNTED
-from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+from plasmatui.model.parts import Defect, Part, PartFault, PartKind, Reading
 from plasmatui.nix.mirrors import MD, DiskNames
 from plasmatui.storage.expected import Holdings, expected_storage, kept_mounts
 from plasmatui.storage.fstab import FstabEntry
@@ -28,6 +28,7 @@ class Comparison:
         data_disks: those of the inventory, by mount point.
         devices: the kernel's names of the node's disks and partitions.
         names: None if the lasting names of the disks could not be read.
+        without_disk: the mount points of fstab whose device does not exist.
     """
 
     known: NodeParts
@@ -36,6 +37,7 @@ class Comparison:
     data_disks: Mapping[str, str]
     devices: Collection[str]
     names: DiskNames | None
+    without_disk: Collection[str] = ()
 
     @cached_property
     def expected(self) -> Holdings:
@@ -107,6 +109,7 @@ class Comparison:
         missing = [entry for entry in now.unmounted() if entry.path in self._needed_mounts]
         missing_pools = self.expected.missing_pools(now)
         faults = _mount_faults([entry for entry in missing if entry.pool not in missing_pools], STORAGE_MISSING)
+        faults = [_because_disk_is_gone(each) if each.part.name in self.without_disk else each for each in faults]
         faults += self._data_disk_faults({entry.path for entry in missing})
         reported = {fault.part.name for fault in faults}
         # A container may have the fstab of a machine.
@@ -125,7 +128,8 @@ class Comparison:
                 continue
             if self.names is not None and self.names.lacks(disk):
                 text = clean_line(f"the data disk {disk} of {path} is missing", 400)
-                yield PartFault(STORAGE_MISSING, _file_system(path, disk, "its data disk is missing"), text)
+                part = _file_system(path, disk, "its data disk is missing")
+                yield PartFault(STORAGE_MISSING, replace(part, defect=Defect.DISK_GONE), text)
             elif path in self._needed_mounts:
                 yield _not_mounted(STORAGE_MISSING, path, disk)
 
@@ -176,6 +180,12 @@ def _mount_faults(entries: Collection[FstabEntry], finding: str) -> list[PartFau
 def _not_mounted(finding: str, path: str, source: str, more: str = "") -> PartFault:
     part = _file_system(path, source, f"it is not mounted{more}")
     return PartFault(finding, part, clean_line(f"{path} ({source}) is not mounted{more}", 400))
+
+
+def _because_disk_is_gone(fault: PartFault) -> PartFault:
+    reason = ", because the device is gone"
+    part = replace(fault.part, detail=fault.part.detail + reason, defect=Defect.DISK_GONE)
+    return replace(fault, part=part, text=fault.text + reason)
 
 
 def _file_system(path: str, source: str, detail: str) -> Part:

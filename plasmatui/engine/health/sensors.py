@@ -9,7 +9,7 @@ from typing import Final
 from plasmatui.engine.health.part_faults import SENSORS, NodeParts
 from plasmatui.model.bmc import STORAGE, SUMMARY, UNREADABLE, SensorReading
 from plasmatui.model.health import HARDWARE_WARNING, PART_FAILED
-from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+from plasmatui.model.parts import Defect, Part, PartFault, PartKind, Reading
 
 _NO_PARTS: Final = frozenset(
     ("Physical Security", "Platform Security", "Boot Error", "OS Boot", "OS Stop", "Watchdog", "Session")
@@ -37,6 +37,8 @@ GONE: Final = 4
 _COLD: Final = 20.0
 """Degrees Celsius. No upper threshold is below a cool room, and no lower one above it."""
 _REDUNDANCY: Final = "redundancy"
+_INPUT_LOST: Final = "Power input lost"
+"""The state of a power supply without AC (IPMI 2.0, table 42-3, in pyghmi's words)."""
 
 
 class Sensors:
@@ -228,6 +230,7 @@ def _fault(name: str, sensor: SensorReading, finding: str = PART_FAILED) -> Part
         serial=sensor.serial,
         alias=sensor.name,
         detail=", ".join((sensor.health, *sensor.states)),
+        defect=Defect.NO_INPUT_POWER if _INPUT_LOST in sensor.states else None,
     )
     serial = f" (serial number {sensor.serial})" if sensor.serial else ""
     return PartFault(finding, part, f"{name}{serial}: {part.detail}")

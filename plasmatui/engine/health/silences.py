@@ -9,7 +9,7 @@ from typing import Final
 from plasmatui.engine.health.machines import Machines
 from plasmatui.model.health import LOGIN_LOST, LOGIN_REFUSED, LOGIN_SILENT, NODE_DOWN
 from plasmatui.model.node import NodeState
-from plasmatui.model.parts import Part, PartKind
+from plasmatui.model.parts import Defect, Part, PartKind
 from plasmatui.model.words import Health
 
 REBOOT: Final = 300.0
@@ -32,6 +32,7 @@ class _Silence:
     problem: str = ""
     read: float = 0.0
     refused: bool = False
+    defect: Defect | None = None
 
 
 def other_silence(state: NodeState) -> str:
@@ -86,7 +87,7 @@ class Silences:
         self._suspected.setdefault(state.name, time.monotonic())
         return is_new
 
-    def login_failed(self, node: str, problem: str, *, refused: bool) -> None:
+    def login_failed(self, node: str, problem: str, *, refused: bool, defect: Defect | None = None) -> None:
         silence = self._silent.get(node)
         if silence is None or silence.refused != refused:
             # In a large outage, a node waits for its turn. It has been silent for as long as its BMC.
@@ -96,6 +97,7 @@ class Silences:
             since = min(since, self._vanished.get(node, since))
             silence = self._silent[node] = _Silence(since, refused=refused)
         silence.problem = problem
+        silence.defect = defect
         silence.read = time.time()
 
     def judge(self, state: NodeState) -> None:
@@ -108,7 +110,8 @@ class Silences:
         is_alive = silence.refused or self._machines.services_answer(state)
         patience = SEEN_BOOT if boots else 0.0 if silence.refused else REBOOT
         if silent_for >= patience and self._machines.expects_login(state):
-            login = Part("", PartKind.LOGIN, LOGIN_REFUSED if is_alive else LOGIN_SILENT, "login", read=silence.read)
+            level = LOGIN_REFUSED if is_alive else LOGIN_SILENT
+            login = Part("", PartKind.LOGIN, level, "login", read=silence.read, defect=silence.defect)
             self._machines.report(state.name, LOGIN_LOST, (silence.problem,), login)
         if is_alive:
             self._machines.report(state.name, NODE_DOWN, ())

@@ -136,7 +136,9 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
         )
 
     devices = filesystems.parse_devices(output_of(ext4))
-    comparison = Comparison(known, present, given.boot_id, data_disks, devices, None if links is None else names)
+    without_disk = await presence.ask_absent_devices(host, present.unmounted())
+    known_names = None if links is None else names
+    comparison = Comparison(known, present, given.boot_id, data_disks, devices, known_names, without_disk)
     # What was not seen in this boot must not look as if a person had taken it away during this boot.
     is_complete = present.arrays is not None and present.pools is not None
     boot_id = given.boot_id if is_complete else known.boot_id

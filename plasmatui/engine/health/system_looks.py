@@ -46,6 +46,7 @@ from plasmatui.model.evidence import failed_services, unless_future
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, UNIT_FAILED, JoinSeen, NodeSystem
+from plasmatui.model.parts import Defect
 from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.remote.apart import ask_apart, output_of
 from plasmatui.remote.facts import read_facts
@@ -99,6 +100,7 @@ class _Look:
     is_port_closed: bool = False
     is_in_initrd: bool = False
     clock: ClockOffset | None = None
+    defect: Defect | None = None
 
 
 class SystemLooks:
@@ -361,7 +363,7 @@ class SystemLooks:
         """`stay`: leave the connection open."""
         await self._import_rooms()
         from plasmatui.operations.members.unlock import initrd_asks
-        from plasmatui.remote.failures import ConnectError, Why
+        from plasmatui.remote.failures import ConnectError, Why, login_defect
 
         was_connected = node in self._connected and self._connected[node].connected
         try:
@@ -371,11 +373,14 @@ class SystemLooks:
                 self._silences.vanished(node)  # its keepalives would have shown that in a moment
             refused = error.lasting or (isinstance(error, ConnectError) and error.why is Why.DENIED)
             hangs = error.id == "ssh-timeout" and not isinstance(error, ConnectError)
-            problem = "it accepts a login, but its programs hang" if hangs else clean_line(error.message, 300)
+            defect = login_defect(error)
+            # The next step says how to repair a refused key.
+            message = error.fault if defect is Defect.KEY_REFUSED else error.message
+            problem = "it accepts a login, but its programs hang" if hangs else clean_line(message, 300)
             is_closed = isinstance(error, ConnectError) and error.why is Why.REFUSED
             system = NodeSystem(node, time.time(), problem=problem)
             is_in_initrd = node in self._store.nodes and await initrd_asks(node, self._inventory(), self._hosts)
-            return _Look(system, refused=refused, is_port_closed=is_closed, is_in_initrd=is_in_initrd)
+            return _Look(system, refused=refused, is_port_closed=is_closed, is_in_initrd=is_in_initrd, defect=defect)
         except TimeoutError:
             return _Look(NodeSystem(node, time.time(), problem=f"it did not answer within {NODE_LIMIT:.0f} s"))
 
@@ -395,7 +400,7 @@ class SystemLooks:
             self._machines.signs.login_failed(
                 node, refuses_connections=look.is_port_closed, is_denied=look.refused, is_in_initrd=look.is_in_initrd
             )
-            self._login_failed(system, refused=look.refused)
+            self._login_failed(system, refused=look.refused, defect=look.defect)
         elif not self._store.states[node].runs_installer:
             recheck = self._examiner.take(node, look.examination)
             if recheck is not None:
@@ -433,7 +438,7 @@ class SystemLooks:
         if is_urgent or may_be_switching or other_silence(self._store.states[node]):
             self._rounds.within(node, AGAIN)
 
-    def _login_failed(self, system: NodeSystem, *, refused: bool) -> None:
+    def _login_failed(self, system: NodeSystem, *, refused: bool, defect: Defect | None) -> None:
         state = self._store.states[system.node]
         if self._machines.is_away(state) or not self._runs(state.name):
             return
@@ -442,7 +447,7 @@ class SystemLooks:
             for node in self._store.nodes:
                 if node != state.name and node not in self._silences:
                     self._rounds.within(node, 0.0)
-        self._silences.login_failed(state.name, system.problem, refused=refused)
+        self._silences.login_failed(state.name, system.problem, refused=refused, defect=defect)
         self._silences.judge(state)
         if not refused:  # by default, fail2ban bans a host after five refusals in ten minutes
             self._rounds.within(state.name, SILENT_AGAIN)

@@ -5,11 +5,12 @@ title: Hardware and firmware
 about: At any stage. A message is not a finding if the boot continued.
 findings:
   - id: hardware-fault
+    title: hardware fault
     severity: error
     cause: The hardware reports a fault.
     remedy: >-
-      Read the event log and the sensors: `plasmatui sel NODE`, `plasmatui sensors NODE`. Reseat or replace the part
-      that they name, then switch the machine off and on.
+      Read the event log and the sensors: `plasmatui sel NODE`, `plasmatui sensors NODE`. Reseat or replace the reported
+      part, then power-cycle the machine.
     seen: >-
       The firmware's self-test or the kernel names a part, and the boot does not continue. The engine also reads the BMC's
       event log when a boot stops or prints nothing, and uses the records that were written during that boot.
@@ -24,7 +25,7 @@ findings:
           - (?i:no (?:usable |system )?memory (?:was |is )?(?:detected|installed|found|available))
           - (?i:failing dimm|dimm\S* .{0,60}(?:fail|error|disabled|mapped out|not supported|mismatch))
           - (?i:(?:ddr|dram)\S* (?:training|init\w*) (?:failed|error))
-        cause: 'The self-test reports a fault of the memory: {line}'
+        cause: 'The self-test reports a memory fault: {line}'
         remedy: &memory >-
           Find the memory module in the message or the event log (`plasmatui sel NODE`). Reseat it, or swap it with
           another module. If the fault follows the module, replace it.
@@ -38,7 +39,7 @@ findings:
           - (?i:preserved cache|battery hardware is missing|(?:cache|raid|array) \w* ?battery .{0,40}(?:fail|low|miss))
           - (?i:adapter at baseport is not responding|f/w is in fault state|mpt bios fault)
           - (?i:controller (?:failure|has failed|is not responding|lockup))
-        cause: 'The RAID controller reports a fault of itself, its cache or its battery: {line}'
+        cause: 'The RAID controller reports a controller, cache or battery fault: {line}'
         remedy: >-
           Answering the controller's prompts may discard data, so first read the log in the controller's setup
           (`plasmatui console NODE`). Reseat or replace the controller's battery or cache module, and check the file
@@ -71,8 +72,8 @@ findings:
           - (?i:insufficient pci resources)
         cause: 'The firmware''s self-test (POST) reports: {line}'
         remedy: >-
-          Look the message up in the vendor's manual, and read the event log: `plasmatui sel NODE`. Remove the power for
-          a minute; if the message stays, reseat the part that it names and update the firmware.
+          Look the message up in the vendor's manual, and read the event log: `plasmatui sel NODE`. Disconnect the power
+          for a minute. If the message persists, reseat the reported part and update the firmware.
         example:
           - 'UEFI0067: A PCIe link training failure is observed in Slot 3 and the link is disabled.'
           - 1611-Fan 3 not present
@@ -96,7 +97,7 @@ findings:
           - 'EDAC \S+ \d+ UE '
           - 'Memory failure: 0x'
           - Uncorrected hardware memory error
-        cause: 'The memory has an error that cannot be corrected: {line}'
+        cause: 'The memory has an uncorrectable error: {line}'
         remedy: *memory
         example:
           - '[   31.0] EDAC MC0: 1 UE memory read error on CPU_SrcID#0_MC#0_Chan#1_DIMM#0'
@@ -109,7 +110,7 @@ findings:
           - Unrecovered read error
           - rejecting I/O to offline device
           - (?:megaraid_sas|megasas|mpt\dsas|hpsa|aacraid|smartpqi).{0,80}(?:FAULT state|fault_state|[Ll]ockup|Failed to init firmware)
-        cause: 'A disk or its controller does not answer, or cannot read or write: {line}'
+        cause: 'A disk or its controller is not responding, or cannot read or write: {line}'
         remedy: >-
           Read the disk's own log (`smartctl -a`, `nvme error-log`) and the event log (`plasmatui sel NODE`). Possible
           causes: the disk, its cable or slot, its firmware, or the kernel's driver. If another kernel has the same
@@ -120,9 +121,9 @@ findings:
       - by: kernel
         rank: 36
         match: (?:EEPROM|NVM) Checksum Is Not Valid
-        cause: 'The driver refuses a network interface, because the checksum of its settings is wrong: {line}'
+        cause: 'The driver rejects a NIC because its settings have a bad checksum: {line}'
         remedy: >-
-          Remove the machine's power for a minute. If the message stays, write the NIC's firmware again with the
+          Disconnect the machine's power for a minute. If the message persists, reflash the NIC's firmware with the
           vendor's tool, or replace the NIC.
         example:
           - '[    2.1] igb 0000:01:00.0: The NVM Checksum Is Not Valid'
@@ -137,6 +138,7 @@ findings:
           - 'DIMM A1: Uncorrectable ECC'
 
   - id: firmware-crash
+    title: firmware crashed
     severity: error
     cause: The firmware, or a loader that it ran, crashed.
     remedy: >-

@@ -2,14 +2,15 @@ title: Script, kernel and initial RAM disk
 about: Stages `ipxe-script`, `http-kernel`, `http-initrd`.
 findings:
   - id: http-unreachable
+    title: download failed
     severity: error
     cause: iPXE cannot reach the web server.
     remedy: >-
-      Check that the web server runs at the address and port of the URL. Check the firewall, the gateway and, for https,
-      the certificate. Test it from the provisioning network: `curl -I URL`.
+      Check that the web server is listening on the URL's address and port. Check the firewall, the gateway and, for
+      https, the certificate. Test it from the provisioning network: `curl -I URL`.
     seen: >-
       iPXE shows `Connection timed out`, `Connection reset`, `Input/output error` or a percentage that does not change.
-      No web server's log shows the request, or it shows an incomplete transfer.
+      The web server's log shows no request, or an incomplete transfer.
     example:
       - http://10.0.100.77:8080/boot/ipxe/boot.ipxe.................. Connection timed out (http://ipxe.org/4c0a6035)
       - http://10.44.7.2:8088/os/initrd.img... 15%
@@ -22,9 +23,9 @@ findings:
           - Failed to retrieve the preconfiguration file
           - '[Cc]ould not (?:find|fetch|get|retrieve) (?:the |an |any )?answer file'
           - Calling 'https?://(?!169\.254\.)\S{1,300}/(?:meta|user)-data' failed
-        cause: 'The installer does not get its configuration and waits for a person: {line}'
+        cause: 'The installer cannot fetch its configuration, and is waiting for input: {line}'
         remedy: >-
-          Correct the URL in the kernel's arguments (`inst.ks=`, `url=`), or publish the file there. Try `curl -I URL`
+          Correct the URL on the kernel command line (`inst.ks=`, `url=`), or publish the file there. Try `curl -I URL`
           from the provisioning network. The console's earlier lines show why the download failed.
         example:
           - Failed to retrieve the preconfiguration file
@@ -46,7 +47,7 @@ findings:
           - 'Error retrieving \S{1,300}: 4\d\d'
         cause: 'The server does not have a file that the system requests, or refuses it: {line}'
         remedy: >-
-          Publish the file under the URL in the kernel's arguments or the system's configuration, or correct the URL.
+          Publish the file at the URL on the kernel command line or in the system's configuration, or correct the URL.
           Try `curl -I URL` from the provisioning network: 404 is a missing file, 401 and 403 are refusals.
         example:
           - '[    5.2] dracut-initqueue[777]: curl: (22) The requested URL returned error: 404'
@@ -108,8 +109,9 @@ findings:
           - Downloading '\S+' failed
         cause: 'The system cannot fetch a file that it needs: {line}'
         remedy: >-
-          Check that the server runs and that the machine can reach its port (firewall, gateway): `curl -I URL` from the
-          provisioning network. If the boot loader reached the server, check that Linux uses the same address and VLAN.
+          Check that the server is running and that the machine can reach its port (firewall, gateway): `curl -I URL`
+          from the provisioning network. If the boot loader reached the server, check that Linux uses the same address
+          and VLAN.
         example:
           - Bad archive mirror
       - rank: 262
@@ -121,7 +123,7 @@ findings:
           - i/o timeout
         cause: 'A program on the machine cannot open a connection: {line}'
         remedy: >-
-          If the line names another host, check that the service there runs and is reachable (address, gateway,
+          If the line names another host, check that the service there is running and reachable (address, gateway,
           firewall). If the line names a socket or the machine itself, a local service has not started.
         example:
           - 'connect: Connection refused'
@@ -137,7 +139,7 @@ findings:
           - No repository found
           - No valid software source
           - '[Ee]rror in the installation source'
-        cause: 'The installer cannot use its source of packages: {line}'
+        cause: 'The installer cannot use its package source: {line}'
         remedy: >-
           Correct the URL of the repository or mirror (`inst.repo=`, `url --url=`, `install=`, `mirror/http/...`). The
           repository must match the kernel's and initrd's release and architecture, and be reachable from the machine
@@ -146,15 +148,17 @@ findings:
           - Error setting up software source
 
   - id: boot-script-missing
+    title: boot script missing
     severity: error
     cause: The web server does not have the boot script.
-    remedy: Publish the script under the path of the URL, and make it readable for the server.
+    remedy: Publish the script at the URL's path, and make it readable by the server.
     seen: The web server answers 404 or 403 for the script, and iPXE shows `No such file or directory`.
     example:
       - 10.0.100.51 - - [21/Nov/2026:00:39:11 +0000] "GET /boot/ipxe/boot.ipxe HTTP/1.1" 404 153 "-" "iPXE/1.21.1"
       - http://10.0.100.10:8080/boot/ipxe/boot.ipxe... No such file or directory (http://ipxe.org/2d0c618e)
 
   - id: boot-script-error
+    title: boot script failed
     severity: error
     cause: The boot script fails, or the file is not a boot script.
     remedy: >-
@@ -168,6 +172,7 @@ findings:
       - 'Could not boot image: Exec format error (http://ipxe.org/2e022081)'
 
   - id: ipxe-unsupported
+    title: iPXE lacks a feature
     severity: error
     cause: This iPXE was built without a feature that the script needs.
     remedy: >-
@@ -178,10 +183,11 @@ findings:
       - 'Could not start download: Operation not supported (https://ipxe.org/3c092003)'
 
   - id: kernel-missing
+    title: kernel missing
     severity: error
     cause: The server does not have the kernel.
     remedy: >-
-      Publish the kernel under that path, from the same build as script and initrd. Check the path in the boot script
+      Publish the kernel at that path, from the same build as the script and initrd. Check the path in the boot script
       and the file's permissions.
     seen: The web server answers 404 or 403 for the kernel, and iPXE shows `No such file or directory`.
     example:
@@ -189,16 +195,18 @@ findings:
       - http://10.0.100.10:8080/boot/nixos/control-plane/bzImage... No such file or directory (http://ipxe.org/2d0c618e)
 
   - id: kernel-not-executable
+    title: kernel not executable
     severity: error
     cause: The machine cannot start the file that it fetched as the kernel.
     remedy: >-
-      Possible causes: the URL gives an error page, the kernel is for another architecture (`file bzImage`), or this
+      Possible causes: the URL returns an error page, the kernel is for another architecture (`file bzImage`), or this
       build of iPXE lacks the format, such as gzip or bzImage on UEFI. Publish the image again, or use another iPXE.
     seen: 'The kernel was fetched completely, but iPXE cannot start it: `Exec format error`.'
     example:
       - 'Could not select: Exec format error (http://ipxe.org/2e008081)'
 
   - id: initrd-missing
+    title: initrd missing
     severity: error
     cause: The server does not have the initial RAM disk, or it is empty.
     remedy: Publish the initrd again, from the kernel's build. Check its size and the path in the boot script.
@@ -208,6 +216,7 @@ findings:
       - http://10.44.7.2:8088/os/missing.img... No such file or directory (http://ipxe.org/2d0c618e)
 
   - id: initrd-too-large
+    title: initrd too large
     severity: error
     cause: The initial RAM disk is complete, but too large for the kernel to unpack.
     remedy: >-
@@ -219,13 +228,15 @@ findings:
       - '[   14.255234] Initramfs unpacking failed: read error'
 
   - id: initrd-truncated
+    title: boot image damaged
     severity: error
     cause: The initial RAM disk is incomplete or damaged.
     remedy: >-
       Compare the initrd's size on the server with the size in the web server's log. Check for a proxy or a full disk,
       and publish the file again.
     seen: >-
-      The kernel shows `Initramfs unpacking failed`, or the machine got fewer bytes than others got of the same file.
+      The kernel shows `Initramfs unpacking failed`, or the machine received fewer bytes of the file than other machines
+      did.
     example:
       - 10.44.7.51 - - [27/Nov/2026:23:54:35 +0000] "GET /os/initrd.img HTTP/1.1" 200 614772 "-" "iPXE/1.0.0+git"
       - '[    1.255234] Initramfs unpacking failed: read error'
@@ -266,9 +277,9 @@ findings:
         match:
           - Can not mount /dev/loop
           - '(?:squashfs|/nix/\.ro-store) failed: Invalid argument'
-        cause: 'The system cannot mount its image, which is damaged or does not fit the kernel: {line}'
+        cause: 'The system cannot mount its image, which is damaged or does not match the kernel: {line}'
         remedy: >-
           Compare the image's size and checksum with the original, and publish it again if they differ. If they match,
-          use kernel and initrd of the same build: this kernel may lack the image's file system or compression.
+          use a kernel and initrd from the same build: this kernel may lack the image's file system or compression.
         example:
           - 'mount: mounting /dev/loop0 on /mnt-root/nix/.ro-store failed: Invalid argument'

@@ -2,18 +2,21 @@ title: Kernel and installer
 about: Stages `kernel-start`, `initrd-start`, `installer-up`.
 findings:
   - id: kernel-panic
+    title: kernel panic
     severity: error
     cause: The kernel panicked.
     remedy: >-
       Read the console's lines before the panic. If the system or image has changed, suspect that change; if not, read
-      `plasmatui sel NODE`. With `panic=30` in the kernel's arguments, the machine restarts by itself after a panic.
+      `plasmatui sel NODE`. With `panic=30` on the kernel command line, the machine restarts automatically after a
+      panic.
     seen: The console shows `Kernel panic - not syncing` for a reason other than the root file system or memory.
     example:
       - '[    4.100000] Kernel panic - not syncing: Attempted to kill init! exitcode=0x00000100'
 
   - id: kernel-crash
+    title: kernel crashed or hung
     severity: error
-    cause: The kernel crashed or hangs.
+    cause: The kernel has crashed or hung.
     remedy: >-
       The stack trace usually names a driver. Boot another kernel, or block that module (`modprobe.blacklist=`). If
       other machines boot this kernel, test the memory and read `plasmatui sel NODE`.
@@ -41,11 +44,12 @@ findings:
           - detected hard LOCKUP
           - rcu\w* (?:self-)?detected (?:expedited )?stalls?
           - task \S+ blocked for more than \d+ seconds
-        cause: 'The kernel hangs (lockup): {line}'
+        cause: 'The kernel has locked up: {line}'
         example:
           - '[   48.0] watchdog: BUG: soft lockup - CPU#2 stuck for 26s! [kworker/2:1:88]'
 
   - id: kernel-panic-rootfs
+    title: no root file system
     severity: error
     cause: The kernel found no root file system.
     remedy: >-
@@ -58,8 +62,9 @@ findings:
       - '[    1.907213] Kernel panic - not syncing: VFS: Unable to mount root fs on unknown-block(0,0)'
 
   - id: out-of-memory
+    title: out of memory
     severity: error
-    cause: The machine ran out of memory while it booted.
+    cause: The machine ran out of memory while booting.
     remedy: >-
       Use a smaller image or a machine with more memory: the installer that `plasmatui setup` fetches needs about 2.5
       GB.
@@ -77,7 +82,7 @@ findings:
           - '[Cc]annot allocate memory'
           - Ran out of memory when unpacking
           - '[Nn]ot enough (?:free )?(?:memory|RAM)'
-        cause: 'The system does not get the memory that it needs: {line}'
+        cause: 'The system cannot allocate enough memory: {line}'
         example:
           - 'tar: write error: Cannot allocate memory'
       - rank: 131
@@ -88,12 +93,13 @@ findings:
           - Failure writing output
         cause: 'The system cannot store a download, probably because it does not fit into memory: {line}'
         remedy: >-
-          Run `df -h` on the console (`plasmatui console NODE`). If a tmpfs or rootfs is full, use a smaller image or add
-          memory. If not, the lines before name the file and the reason.
+          Run `df -h` on the console (`plasmatui console NODE`). If a tmpfs or rootfs is full, use a smaller image or
+          add memory. If not, the preceding lines give the file and the reason.
         example:
           - 'curl: (23) Failure writing output to destination'
 
   - id: write-failed
+    title: cannot write a file
     severity: error
     cause: The system cannot write a file.
     remedy: >-
@@ -117,6 +123,7 @@ findings:
           - 'cp: error writing ''/run/root.img'': No space left on device'
 
   - id: emergency-shell
+    title: in emergency mode
     severity: error
     cause: The system stopped in emergency mode.
     remedy: >-
@@ -170,8 +177,7 @@ findings:
           - 'Ignition failed: '
           - config provider was not online
           - 'ignition\[\d+\]: (?:failed to (?:fetch|acquire) config|invalid value)'
-        cause: >-
-          The system's setup at its first start failed: {line}
+        cause: 'The system''s first-boot setup failed: {line}'
         remedy: *configuration
         example:
           - 'ignition[642]: failed to fetch config: context canceled'
@@ -185,7 +191,7 @@ findings:
           - version magic '
         cause: 'Parts of the system are from different builds: {line}'
         remedy: >-
-          Publish kernel, initrd, root image and boot script (with its `init=`) from the same build. On an installed
+          Publish the kernel, initrd, root image and boot script (with its `init=`) from the same build. On an installed
           machine, select the previous generation in the boot menu.
         example:
           - No kernel modules were found. This probably is due to a mismatch
@@ -195,7 +201,7 @@ findings:
           - 'modprobe: FATAL: Module \S+ not found in directory /lib/modules'
         cause: 'The system lacks a kernel module: {line}'
         remedy: >-
-          Compare `uname -r` with `ls /lib/modules` on the console. If they differ, publish kernel and initrd of the
+          Compare `uname -r` with `ls /lib/modules` on the console. If they differ, publish a kernel and initrd from the
           same build. If they match, add the module to the initrd.
         example:
           - /cow format specified as 'overlay' and no support found
@@ -226,10 +232,9 @@ findings:
           - No rootfs image found
           - can't find installer main image
           - Trying to download and mount +\.\.\.
-        cause: >-
-          The system finds no image with the kernel's arguments: {line}
+        cause: 'The kernel command line does not point to a system image: {line}'
         remedy: >-
-          Name the image in the kernel's arguments. Ubuntu's casper needs `netboot=url url=` with an ISO's URL. Red
+          Name the image on the kernel command line. Ubuntu's casper needs `netboot=url url=` with an ISO's URL. Red
           Hat's anaconda needs `inst.stage2=` or `inst.repo=` with a directory that has images/install.img. dracut needs
           `root=`. Try `curl -I URL` from the provisioning network.
         example:
@@ -263,18 +268,19 @@ findings:
         cause: >-
           The system's root file system has no init: {line}
         remedy: >-
-          Check that `root=` names the right file system, and that `init=` is a path in it. Kernel, initrd, root image and
-          script must be of the same build. On an installed machine, select the previous generation in the boot menu.
+          Check that `root=` names the right file system, and that `init=` is a path in it. The kernel, initrd, root
+          image and script must come from the same build. On an installed machine, select the previous generation in the
+          boot menu.
         example:
           - 'initrd-find-nixos-closure[201]: /sysroot/nix/store/0a1b-nixos-system/init does not exist'
           - No init= parameter on the kernel command line
       - rank: 311
         essential: true
         match: Failed to start .{0,80}Find NixOS closure
-        cause: 'Stage 1 does not find the NixOS system to start: {line}'
+        cause: 'Stage 1 cannot find the NixOS system to start: {line}'
         remedy: >-
-          Check that the kernel's arguments have `init=/nix/store/...-nixos-system-.../init` of the same build as the
-          initrd. If they do, check that the file system with /nix is mounted in stage 1 (`neededForBoot`).
+          Check that the kernel command line has `init=/nix/store/...-nixos-system-.../init` from the same build as the
+          initrd. If it does, check that the file system with /nix is mounted in stage 1 (`neededForBoot`).
         example:
           - '[FAILED] Failed to start Find NixOS closure.'
       - code: device
@@ -306,7 +312,7 @@ findings:
           - '[Ee]rror: opening /dev/\S+ No such'
           - A start job is running for (?:dev-|/dev/)\S{1,200} \(\d+min
           - 'Mounting (?:root|boot media)(?: file ?system)?:? failed'
-        cause: 'The system does not find a disk or image that it needs: {line}'
+        cause: 'The system cannot find a disk or image that it needs: {line}'
         remedy: >-
           Compare the device name in `root=`, fstab or fileSystems with the machine's disks. Check that the disk
           controller is in AHCI mode, not RAID, and that the initrd has its driver (NixOS:
@@ -316,11 +322,12 @@ findings:
           - /dev/disk/by-uuid/0a1b is unavailable
 
   - id: filesystem-damaged
+    title: file system damaged
     severity: error
     cause: A file system on the machine's disk is damaged.
     remedy: >-
-      Boot a rescue system (`plasmatui boot NODE`), check the disk (`smartctl -a`) and copy what matters. Then repair
-      the file system with its `fsck` (XFS: `xfs_repair`).
+      Boot a rescue system (`plasmatui boot NODE`), check the disk (`smartctl -a`) and copy any important data. Then
+      repair the file system with its `fsck` (XFS: `xfs_repair`).
     recipe: {page: repair, heading: Rescue a system}
     seen: The kernel or `fsck` reports errors in a file system, and the boot does not continue.
     example:
@@ -346,10 +353,11 @@ findings:
           - '[    4.2] XFS (dm-0): Metadata corruption detected at xfs_agf_verify, xfs_agf block 0x1'
 
   - id: storage-unavailable
+    title: storage unavailable
     severity: error
     cause: The system cannot open the pool, array or volume with its files.
     remedy: Open the console (`plasmatui console NODE`), and compare the disks that it sees with its configuration.
-    seen: ZFS, mdadm, LVM, cryptsetup or mount refuses, and the boot does not continue.
+    seen: ZFS, mdadm, LVM, cryptsetup or mount fails, and the boot does not continue.
     example:
       - 'cannot import ''rpool'': no such pool available'
     console:
@@ -399,7 +407,8 @@ findings:
           - unknown filesystem type '[^']+'
           - 'mounting \S+ on \S+ failed: No such device$'
         cause: 'The kernel has no driver for a file system that the system mounts: {line}'
-        remedy: Add the file system's module to the initrd, and check that kernel and modules are of the same build.
+        remedy: >-
+          Add the file system's module to the initrd, and check that the kernel and modules come from the same build.
         example:
           - 'mount: /sysroot: unknown filesystem type ''xfs''.'
       - rank: 299
@@ -418,11 +427,12 @@ findings:
           - '[FAILED] Failed to start File System Check on /dev/sda2.'
 
   - id: init-failed
+    title: init cannot run
     severity: error
-    cause: The first program of the system cannot run.
+    cause: The system's init process cannot run.
     remedy: >-
-      Check that the root file system or initrd is complete and made for this machine's architecture (`file sbin/init`),
-      then publish or install it again.
+      Check that the root file system or initrd is complete and built for this machine's architecture (`file
+      sbin/init`), then publish or install it again.
     seen: The kernel or the dynamic linker cannot start init, usually followed by a panic.
     example:
       - '/sbin/init: error while loading shared libraries: libc.so.6: cannot open shared object file'
@@ -443,11 +453,12 @@ findings:
           - '[!!!!!!] Failed to load SELinux policy.'
 
   - id: cloud-init-failed
+    title: cloud-init failed
     severity: error
     cause: cloud-init cannot use its data.
     remedy: >-
       Check that the user-data is valid YAML (`cloud-init schema --config-file FILE`), and that the machine reaches the
-      data source in the kernel's arguments (`ds=`).
+      data source on the kernel command line (`ds=`).
     seen: cloud-init rejects its user-data or finds no data source, and no login prompt follows.
     example:
       - 'cloud-init[675]: util.py[WARNING]: Failed loading yaml blob. Invalid format at line 6 column 1'
@@ -461,23 +472,25 @@ findings:
           - 'cloud-init[675]: No instance datasource found! Likely bad things to come!'
 
   - id: cause-unknown
+    title: boot did not finish
     severity: warning
-    cause: The boot or installation did not finish, and no rule knows why.
+    cause: The boot or installation did not finish, and no rule matches the cause.
     remedy: >-
       Read the log around the lines shown. To hide this machine's normal lines, pass a good boot's log: `plasmatui
       replay --good FILE`.
     seen: >-
       The log ends before a system is up, or the machine restarts. The evidence shows suspicious lines, ranked by
-      wording and nearness to the log's end. They are guesses: good boots have such lines, too.
+      wording and distance from the end of the log. They are guesses: successful boots have such lines, too.
     example:
       - '[   14.200000] widget 0000:03:00.0: handshake rejected, giving up'
 
   - id: boot-loop
+    title: boot loop
     severity: error
-    cause: The machine starts its kernel again and again, but the system never starts.
+    cause: The machine keeps restarting its kernel, and the system never comes up.
     remedy: >-
       Read the end of each boot on the console, and try an older image. To stop at the error, remove `panic=` and
-      `boot.panic_on_fail` from the kernel's arguments.
+      `boot.panic_on_fail` from the kernel command line.
     seen: The kernel started at least twice in a row, the machine restarted each time, and no login prompt appeared.
     example:
       - '[    4.100000] Kernel panic - not syncing: Attempted to kill init! exitcode=0x00000100'
@@ -485,14 +498,15 @@ findings:
       - iPXE initialising devices...ok
 
   - id: installer-no-network
+    title: no network at boot
     severity: error
-    cause: The installer runs but has no network.
+    cause: The installer is running, but has no network.
     remedy: >-
-      Check in the DHCP server's log whether the installer got a lease; it asks third, after the firmware and iPXE.
-      Check that the image has the NIC's driver, and that the interface's name is right.
+      Check in the DHCP server's log whether the installer got a lease; its request is the third, after those of the
+      firmware and iPXE. Check that the image has the NIC's driver, and that the interface's name is right.
     seen: >-
-      The installer's login prompt appears, but the DHCP server's log has no third request of this boot, or the unit for
-      the network failed.
+      The installer's login prompt appears, but the DHCP server's log has no third request from this boot, or the
+      network unit failed.
     example:
       - '[FAILED] Failed to start Wait for Network to be Configured.'
       - 'nixos login:'
@@ -531,7 +545,7 @@ findings:
         match: ^ *No network adapters were detected
         cause: 'The installer has no driver for the network interface: {line}'
         remedy: >-
-          Use an image that has the driver of this NIC (ESXi: add the vendor's offline bundle to the image profile), or
+          Use an image that has a driver for this NIC (ESXi: add the vendor's offline bundle to the image profile), or
           another NIC.
         example:
           - No network adapters were detected.

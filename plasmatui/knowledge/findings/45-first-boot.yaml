@@ -2,6 +2,7 @@ title: Reboot and first boot
 about: Stages `reboot`, `disk-boot`, `first-boot`, `services-up`, `joining`.
 findings:
   - id: rebooted-to-network
+    title: netbooted again
     severity: warning
     cause: After the installation, the machine booted from the network again.
     remedy: 'Boot from disk: `plasmatui bootdev disk NODE`, or make the iPXE script `exit` for installed machines.'
@@ -13,8 +14,9 @@ findings:
       - iPXE initialising devices...ok
 
   - id: install-loop
+    title: installer boot loop
     severity: error
-    cause: The machine boots the installer from the network again and again.
+    cause: The machine keeps booting the installer from the network.
     remedy: >-
       Boot from disk: `plasmatui bootdev disk NODE --persistent`, and make the iPXE script `exit` for installed
       machines.
@@ -25,6 +27,7 @@ findings:
       - 'nixos login:'
 
   - id: other-system
+    title: wrong system booted
     severity: error
     cause: The wrong system has booted, probably an old one on another disk.
     remedy: >-
@@ -32,46 +35,50 @@ findings:
       and change the order in `plasmatui console NODE`. The node's own system does not need reinstalling.
     recipe: {page: troubleshooting, heading: other-system}
     seen: >-
-      The login prompt has another host's name, or another distribution greets, and nothing answers on SSH with the
-      node's host key.
+      The login prompt has another host's name, or another distribution's banner appears, and nothing answers on SSH
+      with the node's host key.
     example:
       - 'oldweb7 login:'
 
   - id: shutdown-hangs
+    title: shutdown hangs
     severity: error
-    cause: The running system does not finish its shutdown, so the next boot has not started.
+    cause: The running system has not finished shutting down, so the next boot has not started.
     remedy: >-
-      See what the shutdown waits for in `plasmatui console NODE`, such as a mount whose server is gone. If no data
-      remains to be written, run `plasmatui power cycle NODE`.
+      Check what the shutdown is waiting for with `plasmatui console NODE`, such as a mount whose server is gone. If no
+      data remains to be written, run `plasmatui power cycle NODE`.
     seen: After a reboot was requested, the console shows a stop job, or the same boot still answers on SSH.
     example:
       - A stop job is running for /mnt/data (27min 4s / no limit)
 
   - id: power-cut
+    title: lost power
     severity: error
-    cause: The machine lost its power during an operation.
+    cause: The machine lost power during an operation.
     remedy: Read `plasmatui sel NODE`, and check its power supply. When the power is stable, run the command again.
     seen: >-
-      The BMC reports off while an operation waits for the boot, or nodes outside the operation went down at the same
-      time.
+      The BMC reports that the power is off while an operation waits for the boot, or nodes outside the operation went
+      down at the same time.
     example:
       - node04 is off, although no operation has switched it off
 
   - id: first-boot-timeout
+    title: first boot timed out
     severity: error
     cause: The installed system did not come up in time.
     remedy: >-
-      Look at the console. Once a system runs again, `journalctl -b -1` shows what the failed boot waited for.
+      Check the console. Once a system is running again, `journalctl -b -1` shows what the failed boot was waiting for.
     seen: >-
       After the installation, neither a login prompt on the console nor SSH with the new host key appears within the
-      limit.
+      timeout.
     example:
       - The installed system did not come up within 15 minutes.
 
   - id: join-refused
+    title: cluster join refused
     severity: error
     cause: The cluster refuses the new member.
-    remedy: Check the cluster's name, its certificates and the clock of the node, and that no old member holds its name.
+    remedy: Check the cluster's name, its certificates and the node's clock, and that no old member has the node's name.
     seen: >-
       The unit that joins the cluster at the first boot logs that the leader refused, or the services never list the
       node.

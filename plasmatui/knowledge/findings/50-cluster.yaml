@@ -2,30 +2,33 @@ title: In the cluster
 about: Stages `voter`, `healthy`, and normal operation afterwards.
 findings:
   - id: service-silent
+    title: service not responding
     severity: error
-    cause: A service of the cluster does not answer.
+    cause: A cluster service is not responding.
     remedy: >-
-      Run `plasmatui ssh NODE systemctl --failed` and read the journal of the service. If it is up, check the firewall
-      and the port under `services` in the inventory.
+      Run `plasmatui ssh NODE systemctl --failed` and read the service's journal. If it is up, check the firewall and
+      the port under `services` in the inventory.
     seen: >-
-      A service's health URL does not answer, although the node is on, was in the cluster, and is in no boot or
-      operation.
+      A service's health URL does not answer, although the node is on, was in the cluster, and is neither booting nor
+      part of an operation.
     example:
       - 'chainfire: no answer within 3 s'
 
   - id: services-not-seen
+    title: services never seen
     severity: warning
     cause: The node is on, but none of its services has ever answered.
-    remedy: Open `plasmatui console NODE`. If the node's system runs, check its address and its firewall.
-    seen: The services of other nodes answer, and this node is in no boot, installer or operation.
+    remedy: Open `plasmatui console NODE`. If the node's system is running, check its address and its firewall.
+    seen: Services on other nodes respond, and this node is not booting, running an installer, or part of an operation.
     example:
       - 'chainfire: no answer within 3 s'
 
   - id: node-down
+    title: down
     severity: error
     machine: down
     verdict: down
-    cause: The machine is down, hangs, or is cut off from the network.
+    cause: The machine is down, hung, or cut off from the network.
     remedy: Check its power cords, its PDU and its switch. If its BMC answers, open `plasmatui console NODE`.
     recipe: {page: repair, heading: Bring back a node that is down}
     seen: >-
@@ -35,6 +38,7 @@ findings:
       - neither its BMC nor its system answers
 
   - id: power-lost
+    title: powered off
     severity: error
     machine: power
     verdict: down
@@ -42,17 +46,19 @@ findings:
     remedy: Look for the reason with `plasmatui sel NODE`. If the node should stay off, run `plasmatui power off NODE`.
     recipe: {page: repair, heading: Bring back a node that is down}
     seen: >-
-      The BMC says off, although the node was in the cluster and is neither drained nor in an operation that changes it.
-      The BMC is asked for the reason. Few BMCs record power commands from other tools or other hosts' engines.
+      The BMC reports that the power is off, although the node was in the cluster and is neither drained nor in an
+      operation that changes it. The BMC is asked for the reason. Few BMCs record power commands from other tools or
+      other hosts' engines.
     example:
       - it is off, and no operation of this engine switched it off
       - Its BMC reports that it lost its mains power.
 
   - id: login-lost
+    title: SSH login fails
     severity: error
     machine: login
     verdict: down
-    cause: The installed system accepts no login over SSH.
+    cause: SSH login to the installed system fails.
     remedy: Open `plasmatui console NODE`. If the node is meant to be unavailable, run `plasmatui drain NODE`.
     recipe: {page: repair, heading: Bring back a node that is down}
     seen: The node refuses the SSH key, or has not responded for 5 minutes (15 during a boot).
@@ -60,26 +66,28 @@ findings:
       - 'ssh to node07: no route to host'
 
   - id: in-installer
+    title: in installer
     severity: error
     machine: boot
     verdict: down
-    cause: The node runs an installer instead of its own system, and nobody has asked for a rescue.
+    cause: The node is running an installer instead of its own system, and no rescue was requested.
     remedy: >-
       The firmware may prefer the network, or may no longer find its disk. Check the boot order, and look for the disk
       in the installer with `lsblk`.
     recipe: {page: repair, heading: Bring back a node that is in the installer}
     seen: >-
-      A node that holds a system has booted an installer. Only `plasmatui boot NODE` begins a rescue; a failed or
+      A node with an installed system has booted an installer. Only `plasmatui boot NODE` begins a rescue; a failed or
       cancelled operation does not.
     example:
       - its last boot ended in an installer
 
   - id: restarted
+    title: restarted
     severity: warning
     cause: The node has restarted without a shutdown. It is up again.
     remedy: >-
-      For more, read `plasmatui sel NODE`. On the node, read the end of the previous boot with `journalctl -b -1 -e`, and
-      a panic's whole log in /var/lib/systemd/pstore or /sys/fs/pstore.
+      For details, read `plasmatui sel NODE`. On the node, read the end of the previous boot with `journalctl -b -1 -e`,
+      and a panic's whole log in /var/lib/systemd/pstore or /sys/fs/pstore.
     recipe: {page: restarts, heading: Find out why a node restarts}
     seen: >-
       It has a new boot id, no operation has restarted it, and its journal shows no shutdown. The cause comes from its
@@ -90,9 +98,10 @@ findings:
       - 'pstore: Kernel panic - not syncing: Fatal exception in interrupt'
 
   - id: keeps-restarting
+    title: keeps restarting
     severity: error
     machine: boot
-    cause: The node restarts again and again without a shutdown.
+    cause: The node keeps restarting without a clean shutdown.
     remedy: >-
       Read `plasmatui sel NODE` and `plasmatui timeline NODE`. If the restarts began with an update, suspect its kernel.
       Otherwise check the node's power, cooling and memory.
@@ -102,6 +111,7 @@ findings:
       - 3 restarts within 10m
 
   - id: part-failed
+    title: part failed
     severity: error
     machine: part
     verdict: needs-part
@@ -113,11 +123,12 @@ findings:
     disk_recipe: {page: disks, heading: Replace a drive that the BMC reports}
     seen: >-
       A sensor of a running machine is critical, a power supply or drive has a warning, redundancy is lost, a power
-      supply or fan that was there is gone, or a RAID controller is critical although its drives are healthy.
+      supply or fan has disappeared, or a RAID controller is critical although its drives are healthy.
     example:
       - 'PSU2 Status: critical, Present, Power input lost'
 
   - id: part-silenced
+    title: fault silenced
     severity: info
     machine: muted
     cause: A known fault is silenced.
@@ -127,6 +138,7 @@ findings:
       - 'PSU2 Status: no longer present'
 
   - id: source-unreadable
+    title: readings unavailable
     severity: error
     machine: blind
     verdict: unwatched
@@ -140,6 +152,7 @@ findings:
       - 'zfs: zpool did not answer within 15 s'
 
   - id: hardware-warning
+    title: hardware warning
     severity: warning
     machine: part
     cause: The BMC reports a health problem, but no sensor is critical.
@@ -151,6 +164,7 @@ findings:
       - 'System health: critical'
 
   - id: disk-full
+    title: disk full
     severity: error
     machine: disk
     verdict: needs-part
@@ -161,13 +175,14 @@ findings:
       `ignore_sensors`.
     recipe: {page: disks, heading: Free a full file system}
     seen: >-
-      Less than 2 % is free of the bytes or inodes of a local, writable file system, of a ZFS pool, or of the data or
-      metadata space of an LVM thin pool.
+      A local, writable file system (bytes or inodes), a ZFS pool, or an LVM thin pool (data or metadata) has less than
+      2 % free.
     example:
       - 0 B of 100 GB free on /
       - 'the pool tank is full: 12 GB of 4.0 TB free'
 
   - id: file-system-failed
+    title: file system error
     severity: error
     machine: disk
     verdict: needs-part
@@ -180,13 +195,14 @@ findings:
       - an error has made / (/dev/sda2) read-only
 
   - id: disk-failing
+    title: disk failing
     severity: error
     machine: disk
     verdict: needs-part
     cause: A disk reports that it is failing, or keeps losing sectors.
     remedy: >-
-      Back up what no mirror covers, and replace the disk while it still works:
-      `plasmatui help disks replace-a-disk-that-still-works`.
+      Back up any data that is not mirrored, and replace the disk while it still works: `plasmatui help disks
+      replace-a-disk-that-still-works`.
     recipe: {page: disks, heading: Replace a disk that still works}
     seen: >-
       `smartctl` says that the disk's SMART status is FAILED, or an NVMe drive has a critical warning. A temperature out
@@ -196,6 +212,7 @@ findings:
       - 'nvme0n1 (MODEL, serial number S4XA): its reliability is degraded; it holds / (a mirror covers it)'
 
   - id: disk-warning
+    title: disk wearing out
     severity: warning
     machine: disk
     cause: A disk is wearing out, or is losing sectors.
@@ -210,10 +227,13 @@ findings:
       - 'sdb (MODEL, serial number ZA12): its pending sectors have grown from 0 to 8; it holds /srv (no mirror covers it)'
 
   - id: storage-missing
+    title: storage missing
     severity: error
     machine: disk
     verdict: needs-part
-    cause: A file system, array or pool that the node should have is not there. Services may be writing to the root disk instead.
+    cause: >-
+      A file system, array or pool that the node should have is missing. Services may be writing to the root disk
+      instead.
     remedy: >-
       Possible causes are a dead or unplugged disk, a missing driver, or a manual unmount. Stop the services that use
       the storage, and follow `plasmatui help disks bring-back-a-missing-file-system`. For a suspended pool, follow
@@ -221,13 +241,14 @@ findings:
     recipe: {page: disks, heading: Bring back a missing file system}
     seen: >-
       A local file system that the boot should mount is not mounted, a disk of `data_disks` is gone, or an md array or a
-      ZFS pool of the node's configuration is gone. Entries with `noauto`, automounts, and what a person or a job has
-      mounted or imported do not count. Any ZFS pool that is suspended does.
+      ZFS pool of the node's configuration is gone. Entries with `noauto`, automounts, and anything that a person or a
+      job has mounted or imported do not count. A suspended ZFS pool always does.
     example:
       - /srv/data (/dev/disk/by-id/ata-...) is not mounted
       - the pool tank is not imported
 
   - id: storage-not-mounted
+    title: storage not mounted
     severity: warning
     machine: disk
     cause: An optional file system is not mounted.
@@ -236,12 +257,13 @@ findings:
       mount point in the node's `ignore_sensors`. The option `noauto` also ends it, but then no boot mounts the disk.
     recipe: {page: disks, heading: Bring back a missing file system}
     seen: >-
-      A file system with `nofail` in fstab is not mounted, and plasmatui has not seen the node mount it by itself. This
-      raises no alert, and fails no update or reboot.
+      A file system with `nofail` in fstab is not mounted, and plasmatui has not seen the node mount it automatically.
+      This raises no alert, and fails no update or reboot.
     example:
       - /mnt/offsite (/dev/disk/by-label/offsite) is not mounted
 
   - id: file-systems-skipped
+    title: too many file systems
     severity: info
     machine: disk
     cause: The node has more file systems than are monitored.
@@ -253,9 +275,10 @@ findings:
       - 44 file systems beyond the first 256 are not read
 
   - id: unit-failed
+    title: unit failed
     severity: error
     machine: unit
-    cause: A systemd unit has failed, or crashes again and again.
+    cause: A systemd unit has failed, or keeps crashing.
     remedy: >-
       Read its log on the node with `journalctl -u UNIT`, and follow `plasmatui help services fix-a-failed-unit`. If the
       failure does not matter, list the unit in `policy.ignore_units`.
@@ -268,6 +291,7 @@ findings:
       - app.service keeps crashing, and systemd is restarting it
 
   - id: unit-warning
+    title: unit failing
     severity: warning
     machine: unit
     cause: A systemd unit has failed or keeps restarting, and raises no alert yet.
@@ -277,12 +301,13 @@ findings:
     recipe: {page: services, heading: Fix a failed unit}
     seen: >-
       The unit has been failing for less than two minutes. Or it had failed before plasmatui was upgraded to a version
-      that raises alerts for units, and has not recovered since. Or it used to run steadily and now restarts again and
-      again. Or it restarts often, and the journal does not show how its runs end.
+      that raises alerts for units, and has not recovered since. Or it used to run steadily and now keeps restarting. Or
+      it restarts often, and the journal does not show how its runs end.
     example:
       - backup.service has failed (exit-code)
 
   - id: service-unhealthy
+    title: service unhealthy
     severity: error
     cause: A cluster service reports a fault.
     remedy: Read the service's message in the node's details, and its journal (`u` in the Health view).
@@ -291,16 +316,19 @@ findings:
       - 'plasmavmc: degraded, HTTP 503'
 
   - id: workload-unreadable
+    title: cluster state unknown
     severity: warning
     cause: plasmatui cannot read the node's state from Kubernetes, Slurm or Ceph.
     remedy: >-
-      `plasmatui health` names the cause and its remedy: a missing program, a refused login, or a cluster that has
-      another name for the node. Until this is fixed, plasmatui refuses to disrupt the node.
-    seen: '`kubectl`, `scontrol`, `squeue` or `ceph` is missing, fails, times out, or prints what is not understood.'
+      `plasmatui health` shows the cause and its fix: a missing program, a refused login, or a cluster that has another
+      name for the node. Until this is fixed, plasmatui refuses to disrupt the node.
+    seen: >-
+      `kubectl`, `scontrol`, `squeue` or `ceph` is missing, fails, times out, or prints output that cannot be parsed.
     example:
       - 'kubernetes: kubectl failed on this host: error: You must be logged in to the server (Unauthorized)'
 
   - id: quorum-lost
+    title: quorum lost
     severity: error
     cause: A raft group has lost its majority.
     remedy: Bring the missing voters back first. Do not stop or restart a voter that is still running.
@@ -309,14 +337,16 @@ findings:
       - 'chainfire: its majority is lost: 1 of 3 voters healthy'
 
   - id: quorum-at-risk
+    title: quorum at risk
     severity: warning
-    cause: A raft group loses its majority if one more voter fails.
+    cause: A raft group will lose its majority if one more voter fails.
     remedy: Do not drain or reboot voters until the missing one is back.
     seen: 'A voter of a raft group is missing, and the healthy ones are just enough for the majority: the margin is 0.'
     example:
       - 'flaredb: one more lost voter breaks the majority'
 
   - id: certificate-expired
+    title: certificate expired
     severity: error
     cause: A certificate has expired.
     remedy: Renew the certificate on the server, service or BMC that presents it. Also check the node's clock.
@@ -336,6 +366,7 @@ findings:
           - 'curl: (60) SSL certificate problem: certificate has expired'
 
   - id: certificate-ends-soon
+    title: certificate expiring
     severity: warning
     cause: A service's TLS certificate expires soon.
     remedy: 'Renew the certificate before it expires: `plasmatui certs rotate NODE`.'
@@ -344,11 +375,12 @@ findings:
       - 'chainfire, flaredb, iam: it ends in 12 days'
 
   - id: clock-skew
+    title: clock skew
     severity: warning
     cause: Two clocks differ.
     remedy: Run NTP on the servers and on this host; wrong clocks distort the timeline.
     seen: >-
-      The times of one event in two logs, the node's `date`, or the header `Date` of a service differ from this host's
+      The timestamps of one event in two logs, the node's `date`, or a service's `Date` header differ from this host's
       clock by more than a few seconds.
     example:
       - its clock is about 5m ahead of this host's
@@ -369,9 +401,10 @@ findings:
           - 'curl: (60) SSL certificate problem: certificate is not yet valid'
 
   - id: generation-drift
+    title: unexpected generation
     severity: warning
     machine: drift
-    cause: The node runs or would boot an unintended system.
+    cause: The node is running, or would next boot, an unintended system.
     remedy: List the node's generations with `plasmatui generations NODE`, and decide which one to keep.
     seen: The running system, the boot loader's default and the last installed system differ.
     example:
@@ -379,15 +412,19 @@ findings:
       - /nix/store/...-nixos-system-node07-25.11 instead of /nix/store/...-nixos-system-node07-25.12
 
   - id: missed-update
+    title: missed update
     severity: warning
     cause: An update has changed other nodes, and skipped this one.
     remedy: Run `plasmatui update NODE`.
     recipe: {page: update, heading: Update}
-    seen: The node was named for an update and skipped by its plan, for example because it was off. It is back with the same system.
+    seen: >-
+      The node was selected for an update, but skipped by its plan, for example because it was off. It is back with the
+      same system.
     example:
       - it was skipped by update 7
 
   - id: mirror-degraded
+    title: array degraded
     severity: error
     recipe: {page: disks, heading: Replace a mirror's disk}
     machine: disk
@@ -396,12 +433,13 @@ findings:
     remedy: >-
       For a disk of the system's mirror, follow `plasmatui help disks replace-a-mirrors-disk`. Otherwise the node's next
       step names the recipe in `plasmatui help disks`. An array that is being rebuilt only needs time.
-    seen: md, ZFS, btrfs or LVM reports a failed or missing disk, errors of a disk or of data, or an array that has stopped.
+    seen: md, ZFS, btrfs or LVM reports a failed or missing disk, disk or data errors, or an array that has stopped.
     example:
       - 'sdb2 (/dev/disk/by-id/ata-...) failed in md126'
       - 'md126 (raid1) has 1 of 2 disks; what is left is sda2 (/dev/disk/by-id/ata-...)'
 
   - id: resources-low
+    title: low on resources
     severity: warning
     machine: load
     cause: The node is short of CPU, memory or disk.
@@ -413,10 +451,11 @@ findings:
       - load 70.2 on 32 CPUs
 
   - id: peer-unreachable
+    title: peer unreachable
     severity: error
     machine: net
-    cause: The node does not reach a port of a healthy voter.
-    remedy: Look at the firewalls and routes of both nodes, and at the address that the service listens on.
-    seen: A connection from the node to a service or raft port fails, although this host reaches the service.
+    cause: The node cannot reach a port on a healthy voter.
+    remedy: Check the firewalls and routes of both nodes, and the address that the service listens on.
+    seen: A connection from the node to a service or raft port fails, although this host can reach the service.
     example:
       - 'node03:2380 (chainfire): timed out'

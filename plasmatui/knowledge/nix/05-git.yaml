@@ -8,9 +8,9 @@ rules:
       - while fetching the input
       - fetch git repository
       - program '?\"?\S*git
-    cause: '{server} refuses git on this host: an input of the flake is private'
+    cause: '{server} denies git access from this host: a flake input is private'
     remedy: &add-an-ssh >-
-      Add an SSH key for {server} for the user who runs plasmatui. `ssh -T {login}` must work, also without a terminal
+      Add an SSH key for {server} for the user who runs plasmatui. `ssh -T {login}` must work, even without a terminal
       (ssh-agent). The node is not at fault.
     example: 'git@git.example.org: Permission denied (publickey).'
 
@@ -21,7 +21,7 @@ rules:
       - while fetching the input
       - fetch git repository
       - program '?\"?\S*git
-    cause: '{server} refuses git on this host: an input of the flake is private'
+    cause: '{server} denies git access from this host: a flake input is private'
     remedy: *add-an-ssh
     example: |-
       deploy@code.example.org: Permission denied (publickey).
@@ -34,7 +34,7 @@ rules:
       - while fetching the input
       - fetch git repository
       - program '?\"?\S*git
-    cause: git on this host does not know the host key of the server of an input of the flake
+    cause: git on this host does not know the host key of a flake input's server
     remedy: >-
       Log in to the server once, compare its host key with the published one, and accept it. Then try again. The node is
       not at fault.
@@ -57,15 +57,15 @@ rules:
 
   - id: build-failed
     match: 'fatal: could not read (?:Username|Password) for ''(?:\w+://)?(?P<server>[^/'']+)'
-    cause: '{server} needs a login for an input of the flake'
+    cause: '{server} needs a login for a flake input'
     remedy: >-
-      Check the input's address. If it is private, set a token in nix.conf of this host (`access-tokens =
+      Check the input's address. If it is private, set a token in nix.conf on this host (`access-tokens =
       {server}=TOKEN`), or use its SSH address and a key.
     example: 'fatal: could not read Username for ''https://git.example.org'': terminal prompts disabled'
 
   - id: build-failed
     match: 'fatal: Authentication failed for ''(?:\w+://)?(?:[^@/'']*@)?(?P<server>[^/'']+)'
-    cause: '{server} refuses the login for an input of the flake'
+    cause: '{server} refuses the login for a flake input'
     remedy: Renew the token or password that git on this host uses for {server}.
     example: 'fatal: Authentication failed for ''https://git.example.org/fleet.git/'''
 
@@ -91,7 +91,7 @@ rules:
 
   - id: build-failed
     match: '(?:dubious ownership in repository at|repository path) ''(?P<path>[^'']+)''(?: is not owned by current user)?'
-    cause: git does not read {path}, because it belongs to another user
+    cause: git refuses to read {path}, because it belongs to another user
     remedy: >-
       Run `git config --global --add safe.directory {path}` as the user who runs plasmatui, or make that user the owner
       of the files.
@@ -102,7 +102,7 @@ rules:
     match:
       - 'warning: Not a git repository\. Use --no-index'
       - 'program ''git'' failed with exit code 129'
-    cause: git does not read the flake's repository, probably because it belongs to another user
+    cause: git refuses to read the flake's repository, probably because it belongs to another user
     remedy: >-
       Run `git config --global --add safe.directory DIRECTORY` with the flake's directory, as the user who runs
       plasmatui, or make that user the owner of the files.
@@ -117,6 +117,6 @@ rules:
       - fetch git repository
       - program '?\"?\S*git
     vague: true
-    cause: git on this host cannot fetch an input of the flake
+    cause: git on this host cannot fetch a flake input
     remedy: Run `nix flake update` in the flake's directory to see the reason. The node is not at fault.
     example: 'error: program ''git'' failed with exit code 128'

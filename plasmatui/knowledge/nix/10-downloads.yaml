@@ -4,14 +4,15 @@ parts:
 rules:
   - id: build-failed
     match: API rate limit exceeded|secondary rate limit
-    cause: 'the rate limit of GitHub is reached: too many requests from this address'
-    remedy: 'Wait an hour, or give nix a token: `access-tokens = github.com=TOKEN` in nix.conf of this host.'
+    cause: 'GitHub''s rate limit was reached: too many requests from this address'
+    remedy: 'Wait an hour, or give nix a token: `access-tokens = github.com=TOKEN` in nix.conf on this host.'
     example: '       {"message":"API rate limit exceeded for 203.0.113.9."}'
 
   - id: build-failed
     match: ${DOWNLOAD}HTTP error 429
-    cause: '{server} has a rate limit, and it is reached'
-    remedy: 'Wait some minutes; for GitHub give nix a token: `access-tokens = github.com=TOKEN` in nix.conf of FETCHER.'
+    cause: the rate limit of {server} was reached
+    remedy: >-
+      Wait a few minutes. For GitHub, give nix a token: `access-tokens = github.com=TOKEN` in nix.conf on FETCHER.
     example: 'error: unable to download ''https://cache.example.org/nix-cache-info'': HTTP error 429'
 
   - id: build-failed
@@ -24,7 +25,7 @@ rules:
 
   - id: build-failed
     match: RequestTimeTooSkewed|Clock skew detected
-    cause: the clock of FETCHER differs from that of the server
+    cause: the clock of FETCHER differs from the server's
     remedy: *check-clock-fetcher
     example: 'error: AWS error fetching ''nix-cache-info'': RequestTimeTooSkewed'
 
@@ -47,25 +48,25 @@ rules:
     match: 'unable to download ''https://(?:api\.github\.com/repos|github\.com|codeload\.github\.com|gitlab\.com)/(?P<repository>(?:[^/'']+/)?[^/'']+)[^'']*'': HTTP error 40[134]'
     cause: this host has no access to {repository} on GitHub or GitLab
     remedy: >-
-      Check the name and the branch. For a private repository, set a token in nix.conf of this host (`access-tokens =
+      Check the name and the branch. For a private repository, set a token in nix.conf on this host (`access-tokens =
       github.com=TOKEN`), or use `git+ssh://` in the input.
     example: 'error: unable to download ''https://api.github.com/repos/example/secrets/commits/HEAD'': HTTP error 404'
 
   - id: build-failed
     match: ${DOWNLOAD}HTTP error (?P<code>40[137])
     cause: '{server} refuses the download (HTTP {code})'
-    remedy: 'Check the login for {server}: `netrc-file` or `access-tokens` in nix.conf of FETCHER.'
+    remedy: 'Check the login for {server}: `netrc-file` or `access-tokens` in nix.conf on FETCHER.'
     example: 'error: unable to download ''https://cache.example.org/nix-cache-info'': HTTP error 403'
 
   - id: build-failed
     match: 'unable to download ''\w+://(?P<server>[^/''?]+)(?![^'']*(?:narinfo|/nar/|nix-cache-info))[^'']*'': HTTP error (?P<code>5\d\d)'
     cause: the download of a source from {server} failed (HTTP {code})
-    remedy: 'Try again later. If it still fails, the source was removed there: `nix flake update INPUT`.'
+    remedy: 'Try again later. If it still fails, the source has been removed from the server: `nix flake update INPUT`.'
     example: 'error: unable to download ''https://git.example.org/a.tar.gz'': HTTP error 501'
 
   - id: build-failed
     match: ${DOWNLOAD}HTTP error (?P<code>5\d\d)
-    cause: '{server} has an error (HTTP {code})'
+    cause: '{server} returned an error (HTTP {code})'
     remedy: >-
       Try again later, or run without this cache: `policy.nix_options: [--option, substituters, https://cache.nixos.org]` in
       the inventory.
@@ -93,7 +94,7 @@ rules:
     follow: specified:|got:|expected
     cause: 'hash mismatch: {name} has changed since its hash was recorded'
     remedy: >-
-      Check whether the change of the source is intended. Then write the new hash (`got:`) into the package, or update
+      Check whether the source was meant to change. Then write the new hash (`got:`) into the package, or update
       nixpkgs: `nix flake update`.
     example: 'error: hash mismatch in fixed-output derivation ''/nix/store/0-src.drv'':'
 
@@ -154,6 +155,6 @@ rules:
     places: [kexec]
     cause: 'the node cannot download the kexec image: {why}'
     remedy: >-
-      Boot the installer from the network instead (`plasmatui boot NODE`), or copy the image from this host: name its
-      file as `install.kexec` in the inventory. A node with only IPv6 cannot reach github.com.
+      Boot the installer from the network instead (`plasmatui boot NODE`), or copy the image from this host: set
+      `install.kexec` to its file in the inventory. A node with only IPv6 cannot reach github.com.
     example: 'wget: server returned error: HTTP/1.1 404 Not Found'

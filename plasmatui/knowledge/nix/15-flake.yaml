@@ -6,7 +6,7 @@ rules:
     follow: Did you mean
     cause: the flake {flake} has no {node}
     remedy: >-
-      Use the same node names in the inventory and in `nixosConfigurations`. `nix flake show` lists those of the flake.
+      Use the same node names in the inventory and in `nixosConfigurations`. `nix flake show` lists the flake's names.
     example: |-
       error: flake 'git+file:///x' does not provide attribute 'nixosConfigurations."b".config.system.build.diskoScript'
              Did you mean a?
@@ -23,7 +23,7 @@ rules:
     match:
       - attribute '(?:disko|format|mount)Script(?:NoDeps)?' missing
       - No disks defined, did you forget
-    cause: the configuration has no disk layout of disko
+    cause: the configuration has no disko disk layout
     remedy: >-
       Import disko's module (`disko.nixosModules.disko`) and the file with `disko.devices` into the node's `modules`.
     example: 'error: attribute ''diskoScript'' missing'
@@ -53,9 +53,10 @@ rules:
   - id: install-flake-missing
     match: '[Pp]ath [''\"](?P<path>[^''\"]+)[''\"] .*is not tracked by Git'
     follow: git -C
-    cause: '{path} is not known to git, so the flake lacks it: git add {path}; a submodule needs FLAKE?submodules=1'
+    cause: '{path} is not tracked by git, so the flake lacks it: git add {path}; a submodule needs FLAKE?submodules=1'
     remedy: &flake-holds-only >-
-      A flake holds only what git knows: `git add {path}` in the flake's directory. A commit is not needed.
+      A flake contains only files that git tracks, so run `git add {path}` in the flake's directory. A commit is not
+      needed.
     example: 'error: Path ''nodes/node05.nix'' in the repository "/lab/g" is not tracked by Git.'
 
   - id: install-flake-missing
@@ -80,7 +81,7 @@ rules:
 
   - id: install-flake-missing
     match: 'getting status of [''\"](?P<path>[^''\"]+)[''\"]: No such file'
-    cause: '{path} does not exist; `flake` in the inventory names it'
+    cause: '{path}, the `flake` in the inventory, does not exist'
     remedy: Set `flake` in the inventory to the directory with flake.nix.
     example: 'error: getting status of ''/lab/nonexist'': No such file or directory'
 
@@ -96,12 +97,12 @@ rules:
 
   - id: install-flake-missing
     match: cannot find flake 'flake:(?P<name>[^']+)' in the flake registries
-    cause: nix knows no flake {name}
+    cause: nix cannot find the flake {name}
     remedy: Write a path (`./{name}`) or a full address (`github:OWNER/{name}`).
     example: 'error: cannot find flake ''flake:fleet'' in the flake registries'
 
   - id: build-failed
     match: requires lock file changes but they're not allowed
-    cause: flake.lock does not fit flake.nix
+    cause: flake.lock does not match flake.nix
     remedy: Run `nix flake lock` in the flake's directory, and commit the result.
     example: 'error: flake ''path:/srv/fleet'' requires lock file changes but they''re not allowed due to ''--no-update-lock-file'''

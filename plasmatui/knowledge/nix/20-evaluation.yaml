@@ -5,7 +5,7 @@ rules:
     cause: 'nix on this host is too old: the flake''s nixpkgs needs nix {version} or newer'
     remedy: >-
       Install a newer nix (https://nixos.org/download; Debian 12 has only 2.8, Debian 13 has 2.26). If it is not first
-      in PATH, name its directory as `tools` in the inventory.
+      in PATH, set `tools` to its directory in the inventory.
     example: '- `builtins.nixVersion` reports at least 2.18'
 
   - id: build-failed
@@ -57,7 +57,7 @@ rules:
   - id: build-failed
     match: A definition for option [`‘'](?P<name>[^'’]+)['’] is not of type [`‘'](?P<kind>.+?)['’]
     follow: '- In '
-    cause: the option {name} needs a value of the type {kind}
+    cause: the option {name} needs a value of type {kind}
     remedy: Correct its value in the node's configuration.
     example: 'error: A definition for option `services.openssh.enable'' is not of type `boolean''.'
 
@@ -65,17 +65,17 @@ rules:
     match: '(?:error: |^)(?P<why>(?:attribute ''[^'']+'' missing|undefined variable ''[^'']+''|syntax error, .+|infinite recursion encountered|assertion ''.+'' failed|cannot coerce .+|value is .+ while .+ was expected|expected .+ but found .+|module .+ does not look like a module|.*called (?:with|without) .*argument.*|stack overflow.*|.*max-call-depth.*|''[^'']+'' (?:was|has been|is) (?:removed|renamed|deprecated)\b.*))'
     follow: ^\s*at |Did you mean
     cause: 'the configuration cannot be evaluated: {why}'
-    remedy: Correct it at the place that the lines below `error:` name (`at FILE:LINE`).
+    remedy: Correct it at the location shown below `error:` (`at FILE:LINE`).
     example: 'error: attribute ''nginxx'' missing'
 
   - id: build-failed
     match: (?P<why>cannot look up '<[^']+>' in pure eval\w* mode|access to absolute path '[^']+' is forbidden in pure eval\w* mode|the path '[^']+' does not exist in pure eval\w* mode)
-    cause: 'the configuration reads a file outside of the flake: {why}'
-    remedy: Add the file to the flake's directory and run `git add` for it, or use an input of the flake.
+    cause: 'the configuration reads a file outside the flake: {why}'
+    remedy: Add the file to the flake's directory and run `git add` for it, or use a flake input.
     example: 'error: cannot look up ''<nixpkgs>'' in pure evaluation mode (use ''--impure'' to override)'
 
   - id: build-failed
     match: (?:file|path) '(?P<name>[^']+)' was not found in the Nix search path
-    cause: nix finds no <{name}>
+    cause: nix cannot find <{name}>
     remedy: Use the flake's inputs instead of channels, or set NIX_PATH.
     example: 'error: file ''nixpkgs'' was not found in the Nix search path'

@@ -52,7 +52,7 @@ rules:
   - id: kexec-failed
     match: Failed to kexec into NixOS installer
     vague: true
-    cause: the node still does not run the installer after kexec
+    cause: the node is still not running the installer after kexec
     remedy: >-
       kexec had no effect, or the image is not marked as an installer (`system.nixos.variant_id = "installer"`). Boot
       the installer from the network instead: `plasmatui boot NODE`.
@@ -60,13 +60,13 @@ rules:
 
   - id: kexec-failed
     match: 'nixos-generate-config: (?:command )?not found'
-    cause: the node does not run a NixOS installer, so kexec had no effect
+    cause: the node is not running a NixOS installer, so kexec had no effect
     remedy: *boot-installer-from
     example: 'bash: line 1: nixos-generate-config: command not found'
 
   - id: install-failed
     match: 'nixos-facter: (?:command )?not found'
-    cause: the installer that runs on the node has no nixos-facter
+    cause: the installer on the node has no nixos-facter
     remedy: >-
       Add `pkgs.nixos-facter` to the installer's image.
     example: 'bash: line 1: nixos-facter: command not found'
@@ -75,8 +75,8 @@ rules:
     match: 'aborted: Unsupported architecture: (?P<arch>[^.\s]+)'
     cause: nixos-anywhere has no kexec image for {arch}
     remedy: >-
-      Build an installer image for {arch}. Boot it from the network (`plasmatui boot NODE`), or use it for kexec: name
-      its file as `install.kexec` in the inventory.
+      Build an installer image for {arch}. Boot it from the network (`plasmatui boot NODE`), or use it for kexec: set
+      `install.kexec` to its file in the inventory.
     example: 'aborted: Unsupported architecture: riscv64.'
 
   - id: install-failed

@@ -7,7 +7,7 @@ rules:
     places: [disks]
     cause: 'the key of an encrypted disk is not on the installer: {path}'
     remedy: &put-key-file >-
-      Put the key's file into the node's directory below `secrets` (see the inventory). The path must be the one in the
+      Put the key file in the node's directory under `secrets` (see the inventory). The path must be the one in the
       disko layout.
     example: |-
       cat: /tmp/k: No such file or directory
@@ -48,13 +48,13 @@ rules:
     match:
       - Problem opening (?P<disk>\S+) for \w+! Error is 13\b
       - You must run this program as root
-    cause: 'disko may not write to the disk: it does not run as root'
+    cause: disko cannot write to the disk, because it is not running as root
     remedy: Run it with sudo, or log in as root.
     example: Problem opening /dev/vdz for reading! Error is 13.
 
   - id: disko-device-busy
     match: (?P<disk>/dev/\S+) is part of (?:potentially )?active (?:pool|md|volume group) '?(?P<name>[^' ]+)
-    cause: '{disk} is part of the active ZFS pool {name}: remains of an earlier installation'
+    cause: '{disk} is part of the active ZFS pool {name}, left over from an earlier installation'
     remedy: >-
       Destroy the old pool on the installer: `zpool import -f {name}` and `zpool destroy {name}`, or `zpool labelclear
       -f {disk}`.
@@ -64,8 +64,8 @@ rules:
     match: one of the devices is part of an active md or lvm device
     cause: a partition for the ZFS pool is in the layout twice, or part of an active RAID or LVM
     remedy: >-
-      Check that no device is in the pool twice in the disko layout. If none is, `lsblk` on the installer shows what
-      uses the partition: stop it with `vgchange -an` (LVM) or `mdadm --stop --scan` (RAID).
+      Check that no device is in the pool twice in the disko layout. If none is, `lsblk` on the installer shows what is
+      using the partition: stop it with `vgchange -an` (LVM) or `mdadm --stop --scan` (RAID).
     example: 'cannot create ''tank'': one or more vdevs refer to the same device, or one of the devices is part of an active md or lvm device'
 
   - id: disko-device-busy
@@ -76,9 +76,9 @@ rules:
     places: [disks]
     cause: a ZFS pool or volume group of this name remains from an earlier installation
     remedy: &installer-stop-what >-
-      On the installer, stop what uses the disk (`lsblk` shows it): `swapoff -a`, `umount -R /mnt`, `vgchange -an`
-      (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Then wipe the disk (`wipefs
-      -a DISK`).
+      On the installer, stop whatever is using the disk (`lsblk` shows it): `swapoff -a`, `umount -R /mnt`, `vgchange
+      -an` (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Then wipe the disk
+      (`wipefs -a DISK`).
     example: 'cannot create ''zroot'': pool already exists'
 
   - id: disko-device-busy
@@ -86,7 +86,7 @@ rules:
     places: [disks]
     cause: '{disk} still has its old contents, so disko did not create the ZFS pool'
     remedy: >-
-      On the installer, find what uses the disk with `lsblk`, and stop it: `swapoff -a`, `umount -R /mnt`, `vgchange
+      On the installer, find what is using the disk with `lsblk`, and stop it: `swapoff -a`, `umount -R /mnt`, `vgchange
       -an` (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Then wipe the disk
       (`wipefs -a DISK`).
     example: device /dev/sda3 already has a partition, skipping creating zpool tank
@@ -111,9 +111,9 @@ rules:
     match: '[Pp]artition.* on (?P<disk>/dev/\S+) have been written, but we have been unable to inform the kernel'
     cause: '{disk} is in use: the kernel keeps the old partitions, usually because an old RAID, LVM or ZFS holds them'
     remedy: &installer-stop-what-or-reboot >-
-      On the installer, stop what uses the disk (`lsblk` shows it): `swapoff -a`, `umount -R /mnt`, `vgchange -an`
-      (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Then wipe the disk (`wipefs
-      -a DISK`). If that does not help, boot the installer again.
+      On the installer, stop whatever is using the disk (`lsblk` shows it): `swapoff -a`, `umount -R /mnt`, `vgchange
+      -an` (LVM), `mdadm --stop --scan` (RAID), `zpool export -a` (ZFS), `cryptsetup close NAME`. Then wipe the disk
+      (`wipefs -a DISK`). If that does not help, boot the installer again.
     example: 'Error: Partition(s) 2 on /dev/sda have been written, but we have been unable to inform the kernel of the change'
 
   - id: disko-device-busy
@@ -159,7 +159,7 @@ rules:
     cause: partition {number} does not fit on its disk
     remedy: >-
       Compare the sizes, `start` and `end` in the disko layout with the disk and its partitions (`lsblk` on the
-      installer). A share of the disk is written as `size`, not as `end`.
+      installer). A percentage of the disk is given as `size`, not as `end`.
     example: Could not create partition 2 from 2048 to 90000
 
   - id: install-no-space
@@ -205,7 +205,7 @@ rules:
       - device is partitioned
       - Can't open \S+ exclusively
     cause: '{disk} was created, but is not in /dev yet'
-    remedy: udev was probably slow, so nothing has to be changed.
+    remedy: udev was probably slow, so nothing needs to be changed.
     example: 'mdadm: timeout waiting for /dev/md/root'
 
   - id: disko-device-missing
@@ -250,7 +250,7 @@ rules:
   - id: install-failed
     match: ^(?P<why>.*Bus error.*)
     places: [disks]
-    cause: 'the node cannot read its own programs any more: the disk of the running system was formatted, or is faulty'
+    cause: 'the node can no longer read its own programs: the running system''s disk was formatted, or is faulty'
     remedy: >-
       Compare the layout's disk with the disk of the running system (`findmnt /`). To install onto that disk, boot an
       installer that runs in memory: `plasmatui boot NODE`.
@@ -309,8 +309,8 @@ rules:
 
   - id: install-failed
     match: no devices found for zpool (?P<name>[^.\s]+)
-    cause: no disk of the layout belongs to the ZFS pool {name}
-    remedy: Write the same name in `zpool.NAME` and in `pool = "NAME"` of the partitions of the disko layout.
+    cause: no disk in the layout belongs to the ZFS pool {name}
+    remedy: In the disko layout, use the same name for `zpool.NAME` and for the partitions' `pool = "NAME"`.
     example: no devices found for zpool tank. Did you misspell the pool name?
 
   - id: install-failed

@@ -19,8 +19,8 @@ rules:
     cause: the boot partition is full
     remedy: &free-boot-partition >-
       Delete old generations on the node (`nix-collect-garbage --delete-older-than 14d`) or their kernels on the boot
-      partition, and keep fewer: `configurationLimit` of the boot loader. To fix this permanently, enlarge the boot
-      partition.
+      partition, and keep fewer by lowering the boot loader's `configurationLimit`. To fix this permanently, enlarge the
+      boot partition.
     example: '[Errno 28] No space left on device: ''/nix/store/x/initrd'' -> ''/boot/efi/nixos/x.efi'''
 
   - id: bootloader-failed
@@ -53,7 +53,7 @@ rules:
     match: (?<![^\s'])(?P<path>/[^\s']*)'? is not a mounted partition
     cause: the boot loader needs the boot partition at {path}, but nothing is mounted there
     remedy: >-
-      Mount the EFI partition there in the disko layout (`mountpoint = "{path}"`), or name its place:
+      Mount the EFI partition there in the disko layout (`mountpoint = "{path}"`), or set its mount point with
       `boot.loader.efi.efiSysMountPoint`. A layout for BIOS needs GRUB.
     example: /boot is not a mounted partition. Is the path right?
 
@@ -62,8 +62,8 @@ rules:
     near: 'grub-install: error|installation of GRUB'
     cause: GRUB finds no BIOS boot partition on the disk
     remedy: >-
-      Add a partition of 1 MB with the type EF02 to the disko layout, first on the disk, and install again. Or start the
-      machine by UEFI and use systemd-boot.
+      Add a 1 MB partition of type EF02 to the disko layout, first on the disk, and install again. Or boot the machine
+      in UEFI mode and use systemd-boot.
     example: |-
       grub-install: warning: this GPT partition label contains no BIOS Boot Partition; embedding won't be possible.
       grub-install: error: will not proceed with blocklists.
@@ -75,8 +75,9 @@ rules:
       - EFI variables are not supported
       - not booted (?:with|in|via) U?EFI
       - cannot find EFI directory
-    cause: the boot loader is for UEFI, and the machine was not started by UEFI (cannot find EFI directory or variables)
-    remedy: Start the machine with UEFI (`plasmatui boot NODE --uefi`) and install again, or configure GRUB for BIOS.
+    cause: >-
+      the boot loader is for UEFI, but the machine was not booted in UEFI mode (cannot find EFI directory or variables)
+    remedy: Boot the machine in UEFI mode (`plasmatui boot NODE --uefi`) and install again, or configure GRUB for BIOS.
     example: 'grub-install: error: cannot find EFI directory.'
 
   - id: bootloader-failed
@@ -130,7 +131,7 @@ rules:
 
   - id: bootloader-failed
     match: (?:Failed to read public key from|[Kk]ey.*) ?\"?(?P<path>/(?:etc/secureboot|var/lib/sbctl)[^\s\":]*)
-    cause: 'the keys for Secure Boot are not on the node: {path}'
+    cause: 'the Secure Boot keys are not on the node: {path}'
     remedy: >-
       Create the keys on the node (`sbctl create-keys`), or add them to the node's extra files. lanzaboote needs them to
       sign.
@@ -152,7 +153,7 @@ rules:
 
   - id: bootloader-failed
     match: cannot find a (?:GRUB drive|device) for (?P<path>[^\s.]+)
-    cause: GRUB cannot tell on which disk {path} is
+    cause: GRUB cannot tell which disk {path} is on
     remedy: >-
       Mount the boot partition by its real device, and name the disk in `boot.loader.grub.devices` by /dev/disk/by-id.
     example: 'grub-install: error: cannot find a GRUB drive for /dev/sda.  Check your device.map.'
@@ -162,14 +163,12 @@ rules:
       - '[Ee]mbedding is not possible, but this is required'
       - doesn't support (?:embedding|blocklists)
     cause: the disk has no space for GRUB's core image
-    remedy: >-
-      Add a partition of 1 MB with the type EF02 to the disko layout of each disk with GRUB
-      (`boot.loader.grub.devices`).
+    remedy: Add a 1 MB partition of type EF02 to the disko layout of each disk with GRUB (`boot.loader.grub.devices`).
     example: 'grub-install: error: embedding is not possible, but this is required for RAID and LVM install.'
 
   - id: bootloader-failed
     match: 'grub-install: error: failed to get canonical path of [`''](?P<path>[^'']+)'''
-    cause: GRUB does not find {path}
+    cause: GRUB cannot find {path}
     remedy: Name the disk in `boot.loader.grub.devices` by /dev/disk/by-id, as `lsblk` on the node shows it.
     example: 'grub-install: error: failed to get canonical path of `/dev/disk/by-id/ata-1''.'
 
@@ -180,7 +179,7 @@ rules:
 
   - id: bootloader-failed
     match: Died at \S*install-grub\.pl line
-    cause: GRUB is configured for no disk, or for no target
+    cause: GRUB has no disk or target configured
     remedy: >-
       Set `boot.loader.grub.devices` for BIOS, or `boot.loader.grub.device = "nodev"` and `efiSupport = true;` for UEFI.
     example: Died at /nix/store/0-install-grub.pl line 586.
@@ -201,7 +200,7 @@ rules:
 
   - id: bootloader-failed
     match: Can't read file '(?P<path>/[^']+)'! at \S*install-grub
-    cause: 'the file with GRUB''s password is missing on the node: {path}'
+    cause: 'GRUB''s password file is missing on the node: {path}'
     remedy: Add the file to the node's extra files (`secrets` in the inventory), or correct `boot.loader.grub.users`.
     example: Can't read file '/etc/grub-password'! at /nix/store/0-install-grub.pl line 271.
 
@@ -273,7 +272,7 @@ rules:
 
   - id: install-failed
     match: path (?P<path>/\S+) should have permissions 755, but had permissions (?P<mode>\d+)
-    cause: '{path} has mode {mode} on the node; nixos-install wants 755'
+    cause: '{path} has mode {mode} on the node; nixos-install requires 755'
     remedy: >-
       Run `chmod 755 {path}` on the installer. The tree of extra files must have mode 755, too.
     example: path /mnt should have permissions 755, but had permissions 700. Consider

@@ -19,14 +19,14 @@ rules:
 
   - id: build-failed
     match: cannot pivot old root directory
-    cause: 'the sandbox for builds does not work on HERE: its root is a RAM disk, as in rescue systems'
+    cause: 'the build sandbox does not work on HERE: its root is a RAM disk, as in rescue systems'
     remedy: >-
       Turn off the sandbox: `sandbox = false` in nix.conf. Or use a NixOS installer: `plasmatui boot NODE`.
     example: '       error: cannot pivot old root directory onto ''/nix/store/0-a.drv.chroot/root/real-root'': Invalid argument'
 
   - id: build-failed
     match: 'error: path ''(?P<path>/nix/store/[^'']+)'' is not valid'
-    cause: the store does not know {path}
+    cause: '{path} is not in the Nix store'
     remedy: >-
       Build or copy the system again. To repair the store's database: `nix-store --verify --repair`.
     example: 'error: path ''/nix/store/0-nix'' is not valid'
@@ -50,7 +50,7 @@ rules:
 
   - id: build-failed
     match: (?P<why>disk I/O error|database disk image is malformed|unable to open database file).*'(?P<path>[^']+\.sqlite)'
-    cause: 'the database of nix on FETCHER cannot be read ({why}): {path}'
+    cause: 'the Nix database on FETCHER cannot be read ({why}): {path}'
     remedy: >-
       Check `dmesg` and the free disk space there. A damaged file in ~/.cache/nix can be deleted. Repair db.sqlite with
       `sqlite3 db.sqlite .recover`, or restore it from a backup.

@@ -3,7 +3,7 @@ rules:
   - id: activation-failed
     match: '(?P<path>(?<![\w-])/(?:boot|efi|etc|run|nix/var)/[^\s'':]*)''?: Permission denied'
     places: [install, switch]
-    cause: the user who logs in has no permission to write {path} on the node
+    cause: the SSH user has no permission to write {path} on the node
     remedy: >-
       Log in as root, or use sudo: `ssh.sudo` in the inventory. If you ran deploy-rs yourself, it needs `user =
       "root";`.
@@ -14,7 +14,7 @@ rules:
       - 'switch-to-configuration: line \d+: (?:use: command not found|.*syntax error)'
       - '/nix/store/\S+: cannot execute(?: binary file)?: '
       - '/nix/store/\S+: (?:cannot execute binary|Exec format)'
-    cause: the system was built for another architecture than that of the node
+    cause: the system was built for a different architecture from the node's
     remedy: >-
       Set the node's architecture in its configuration (`nixpkgs.hostPlatform`, or `system` of `nixosSystem`); `uname
       -m` on the node shows it. Then build on a machine that can build for it.
@@ -33,7 +33,7 @@ rules:
       - (?<!\S)(?P<user>\S+) is not in the sudoers file
       - user (?P<other>\S+) is not allowed to execute
     cause: the user {user}{other} may not use sudo on the node
-    remedy: Log in as root, or add the user to the group wheel on the node.
+    remedy: Log in as root, or add the user to the wheel group on the node.
     example: deploy is not in the sudoers file.
 
   - id: activation-failed
@@ -46,7 +46,7 @@ rules:
     match:
       - must be run as (?:the )?root
       - 'opening lock file ''/nix/var/nix/profiles[^'']*'': Permission denied'
-    cause: the user who logs in is not root on the node
+    cause: the SSH user is not root on the node
     remedy: >-
       Log in as root, or use sudo: `ssh.sudo` in the inventory.
     example: 'error: opening lock file ''/nix/var/nix/profiles/system.lock'': Permission denied'

@@ -2,7 +2,7 @@
 rules:
   - id: activation-failed
     match: no identity matched|No matching keys found
-    cause: 'a secret of agenix is not encrypted for this node: no identity matched'
+    cause: 'an agenix secret is not encrypted for this node: no identity matched'
     remedy: >-
       Add the node's host key (`ssh-keyscan NODE`) to secrets.nix, then `agenix --rekey`. A reinstalled node has a new
       host key, unless its extra files contain the old one.
@@ -20,7 +20,7 @@ rules:
 
   - id: activation-failed
     match: encrypted file (?P<path>\S+) does not exist
-    cause: 'an encrypted file of agenix is not in the system: {path}'
+    cause: 'an encrypted agenix file is not in the system: {path}'
     remedy: 'Correct `age.secrets.NAME.file`, and run `git add` for the file: a flake has only files that git tracks.'
     example: 'agenix: encrypted file /etc/secrets/db.age does not exist!'
 
@@ -37,7 +37,7 @@ rules:
     match:
       - Cannot read ssh key '(?P<path>[^']+)'
       - cannot read keyfile '(?P<other>[^']+)'
-    cause: 'sops-nix does not find its key on the node: {path}{other}'
+    cause: 'sops-nix cannot find its key on the node: {path}{other}'
     remedy: >-
       Add the host key for which the secrets are encrypted to the node's extra files (`secrets` in the inventory). Or
       name an existing key in `sops.age.sshKeyPaths` or `sops.age.keyFile`. Without RSA keys, set
@@ -48,7 +48,7 @@ rules:
     match:
       - '[Ff]ailed to decrypt ''(?:/nix/store/[^-'']*-)?(?P<name>[^'']+)'''
       - Error getting data key
-    cause: 'the node has no key that decrypts a secret of sops-nix: {name}'
+    cause: 'the node has no key that decrypts a sops-nix secret: {name}'
     remedy: >-
       If an earlier line says that a key cannot be read, add that key to the node's extra files. Otherwise add the
       node's age key (`ssh-keyscan NODE | ssh-to-age`) to .sops.yaml, then `sops updatekeys FILE`. A reinstalled node

@@ -5,16 +5,16 @@ rules:
     vague: true
     cause: colmena cannot upload the keys to {node}
     remedy: >-
-      Check `deployment.keys`: the user who logs in must be allowed to write to `destDir`, and `keyCommand` must work on
-      this host.
+      Check `deployment.keys`: the SSH user must be allowed to write to `destDir`, and `keyCommand` must work on this
+      host.
     example: 'Failed to upload keys to a - Last 2 lines of logs:'
 
   - id: build-failed
     match: lacks a (?:valid )?signature|not signed by any of the keys
     near: from 'https?://|substitut
     places: [host]
-    cause: a path from a binary cache has no signature of a trusted key
-    remedy: Add the cache's public key to `trusted-public-keys` in nix.conf of this host, if you trust it.
+    cause: a path from a binary cache is not signed by a trusted key
+    remedy: Add the cache's public key to `trusted-public-keys` in nix.conf on this host, if you trust it.
     example: |-
       copying path '/nix/store/0-etc' from 'https://cache.example.org'...
       error: cannot add path '/nix/store/0-etc' because it lacks a signature by a trusted key
@@ -32,7 +32,7 @@ rules:
       - not privileged to (?:build|add)
       - is not allowed to (?:connect|import)
       - you are not a trusted user
-    cause: the user who logs in may not add paths to the node's store
+    cause: the SSH user may not add paths to the node's store
     remedy: >-
       Log in as root, or add the user to the trusted users on the node: `nix.settings.trusted-users = [ "USER" ];`.
     example: 'error: you are not privileged to add this path'
@@ -44,8 +44,8 @@ rules:
       - got unknown message type
     cause: the node's login shell prints text that nix does not expect
     remedy: >-
-      Change the shell's start files so that they print nothing without a terminal. Test it: `ssh NODE true` must print
-      nothing.
+      Change the shell's startup files so that they print nothing without a terminal. Test it: `ssh NODE true` must
+      print nothing.
     example: 'error: ''nix-store --serve'' protocol mismatch from ''root@10.0.0.7'''
 
   - id: install-copy-failed
@@ -62,7 +62,8 @@ rules:
       - size mismatch importing path
       - NAR hash mismatch
     cause: a path was damaged on the way to the node
-    remedy: Check this host's store (`nix store verify --all`), and memory and network of both machines. Then try again.
+    remedy: >-
+      Check this host's store (`nix store verify --all`), and the memory and network of both machines. Then try again.
     example: 'error: hash mismatch importing path ''/nix/store/0-etc'';'
 
   - id: install-copy-failed

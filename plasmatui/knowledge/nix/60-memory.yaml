@@ -5,7 +5,7 @@ rules:
       - '[Oo]ut of memory'
       - std::bad_alloc
       - virtual memory exhausted
-    cause: 'HERE ran out of memory during this: {what}'
+    cause: 'HERE ran out of memory during this step: {what}'
     remedy: &add-memory-or >-
       Add memory or swap to HERE, or run fewer builds at once: `max-jobs = 1` in nix.conf. Or build on another machine
       (`builders`).
@@ -18,7 +18,7 @@ rules:
       - exit code 137
       - killed by signal 9
       - SIGKILL
-    cause: 'a program was killed, probably because HERE ran out of memory during this: {what}'
+    cause: 'a program was killed, probably because HERE ran out of memory during this step: {what}'
     remedy: >-
       `dmesg` on HERE shows whether the kernel killed the program. If so, add memory or swap; for a build (not an
       evaluation), `max-jobs = 1` in nix.conf may be enough. If the kernel did not, suspect a time limit or a person.

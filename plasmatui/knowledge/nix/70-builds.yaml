@@ -4,7 +4,7 @@ parts:
 rules:
   - id: build-failed
     match: 'error: (?:executing|unable to execute) ''(?P<name>git|ssh|hg|tar|unzip)'': No such file'
-    cause: nix finds no program {name}
+    cause: nix cannot find the program {name}
     remedy: >-
       Install {name} on the machine that runs nix. For a service: `systemd.services.NAME.path = [ pkgs.{name} ];`.
     example: 'error: executing ''git'': No such file or directory'
@@ -20,7 +20,7 @@ rules:
       - you are not privileged to build
       - lacks a (?:valid )?signature
     source: builder
-    cause: a remote builder does not trust the user who logs in there
+    cause: a remote builder does not trust the SSH user there
     remedy: 'Add the user to the trusted users on the builder: `nix.settings.trusted-users = [ "USER" ];`.'
     example: |-
       error: builder for '/nix/store/0-app.drv' failed with exit code 1;
@@ -31,7 +31,7 @@ rules:
       - collision between [`'](?P<one>[^`']+)' and [`'](?P<other>[^`']+)'
       - 'conflicting subpath: [`''](?P<first>[^`'']+)'' and [`''](?P<second>[^`'']+)'''
     near: failed with exit code|last \d+ log lines
-    cause: 'two packages have the same file: {one}{first} and {other}{second}'
+    cause: 'two packages contain the same file: {one}{first} and {other}{second}'
     remedy: &remove-one-packages 'Remove one of the packages, or give one of them priority: `lib.hiPrio PACKAGE`.'
     example: |-
       error: builder for '/nix/store/0-system-path.drv' failed with exit code 25;
@@ -43,7 +43,7 @@ rules:
       - 'conflicting subpath: [`''](?P<first>[^`'']+)'' and [`''](?P<second>[^`'']+)'''
     near: failed with exit code|last \d+ log lines
     source: builder
-    cause: 'two packages have the same file: {one}{first} and {other}{second}'
+    cause: 'two packages contain the same file: {one}{first} and {other}{second}'
     remedy: *remove-one-packages
     example: |-
       error: builder for '/nix/store/0-path.drv' failed with exit code 25;
@@ -51,7 +51,7 @@ rules:
 
   - id: install-failed
     match: 'nixos-anywhere\S*: line \d+: (?!\s*\d+ )(?P<why>.+)'
-    cause: 'nixos-anywhere itself has a fault: {why}'
+    cause: 'nixos-anywhere itself has a bug: {why}'
     remedy: 'Try another version of it: `nix run github:nix-community/nixos-anywhere/TAG`.'
     example: '/nix/store/0-nixos-anywhere/bin/nixos-anywhere: line 412: hasTar: unbound variable'
 
@@ -59,8 +59,8 @@ rules:
     match: cannot connect to socket at '(?P<path>[^']+)'
     near: unexpected end-of-file
     places: [copy]
-    cause: the nix daemon of the node does not answer
-    remedy: On the node, run `systemctl start nix-daemon.socket`. `systemctl status nix-daemon` shows why it ended.
+    cause: the nix daemon on the node is not responding
+    remedy: On the node, run `systemctl start nix-daemon.socket`. `systemctl status nix-daemon` shows why it stopped.
     example: |-
       error: cannot connect to socket at '/x': refused
       error: unexpected end-of-file
@@ -68,7 +68,7 @@ rules:
   - id: build-failed
     match: experimental (?:Nix|nix) feature '(?P<name>[^']+)' is disabled
     cause: the nix feature {name} is disabled
-    remedy: In nix.conf of this host, set `experimental-features = nix-command flakes`.
+    remedy: In nix.conf on this host, set `experimental-features = nix-command flakes`.
     example: 'error: experimental Nix feature ''nix-command'' is disabled; add'
 
   - id: build-failed
@@ -77,15 +77,15 @@ rules:
       - cannot open connection to remote store 'daemon'
       - connection to remote store 'daemon' previously failed
       - Nix daemon disconnected unexpectedly
-    cause: the nix daemon of this host does not answer
-    remedy: Run `systemctl start nix-daemon`. `systemctl status nix-daemon` shows why it ended.
+    cause: the nix daemon on this host is not responding
+    remedy: Run `systemctl start nix-daemon`. `systemctl status nix-daemon` shows why it stopped.
     example: 'error: cannot connect to socket at ''/nix/var/nix/daemon-socket/socket'': Connection refused'
 
   - id: build-failed
     match: 'cannot build on ''(?:ssh(?:-ng)?://)?(?P<builder>[^''?]+)[^'']*'': (?P<why>.+)'
     cause: 'the remote builder {builder} cannot be used: {why}'
     remedy: >-
-      Check the builder (`nix store info --store ssh://{builder}`), or remove it from `builders` in nix.conf of this
+      Check the builder (`nix store info --store ssh://{builder}`), or remove it from `builders` in nix.conf on this
       host. The node is not at fault.
     example: 'cannot build on ''ssh://b'': refused'
 
@@ -108,7 +108,7 @@ rules:
     match: 'Required features: \{(?P<features>[^}]*)\}'
     cause: 'no builder has the system features that a build needs: {features}'
     remedy: >-
-      Add the features to `system-features` in nix.conf of this host, or use a builder that has them; `kvm` needs
+      Add the features to `system-features` in nix.conf on this host, or use a builder that has them; `kvm` needs
       /dev/kvm.
     example: '       Required features: {kvm}'
 
@@ -129,15 +129,15 @@ rules:
 
   - id: build-failed
     match: build of ${DERIVATION} timed out after (?P<seconds>\d+) seconds
-    cause: the build of {drv} was ended after {seconds} s
-    remedy: Raise `timeout` or `max-silent-time` in nix.conf of this host.
+    cause: the build of {drv} was killed after {seconds} s
+    remedy: Raise `timeout` or `max-silent-time` in nix.conf on this host.
     example: 'error: build of ''/nix/store/0-linux.drv'' timed out after 3600 seconds'
 
   - id: build-failed
     match: builder for ${DERIVATION} failed with exit code (?P<code>\d+)
     follow: ^\s+>|last \d+ log lines|nix log
     vague: true
-    cause: the build of {drv} ended with code {code}
+    cause: the build of {drv} exited with code {code}
     remedy: &read-its-whole >-
       Read the whole build log: `nix log` with the path in the evidence. Nothing was changed on the node.
     example: 'error: builder for ''/nix/store/0-a.drv'' failed with exit code 2;'

@@ -3,7 +3,7 @@
 rules:
   - id: activation-failed
     match: Failed to (?:open dbus connection|connect to (?:system scope )?(?:bus|socket /run/dbus))
-    cause: systemd does not run there (chroot or rescue mode), so no switch is possible
+    cause: systemd is not running there (chroot or rescue mode), so the system cannot be switched
     remedy: >-
       Set the system for the next boot instead, then reboot: `/nix/var/nix/profiles/system/bin/switch-to-configuration
       boot`.
@@ -22,7 +22,7 @@ rules:
       - Existing file '(?P<path>[^']+)' (?:is in the way|would be clobbered)
       - home-manager\.backupFileExtension
       - Move or remove the above files
-    cause: 'home-manager does not replace existing files: {path}'
+    cause: 'home-manager will not replace existing files: {path}'
     remedy: Move the files away, or set `home-manager.backupFileExtension = "backup";`.
     example: ' 1月 06 10:00:00 n hm-activate-a[12]: Existing file ''/home/a/.b'' would be clobbered'
 
@@ -37,7 +37,7 @@ rules:
   - id: activation-failed
     match: (?:Found|unexpected) argument '(?P<name>--[\w-]+)'
     places: [switch]
-    cause: 'deploy-rs versions differ: the one in the node''s profile does not know {name}'
+    cause: 'deploy-rs versions differ: the one in the node''s profile does not support {name}'
     remedy: >-
       Use one deploy-rs input for this host and the node: `nix run .#deploy-rs`, or `nix flake update deploy-rs`.
     example: 'error: unexpected argument ''--temp-path'' found'
@@ -51,7 +51,7 @@ rules:
   - id: activation-failed
     match: 'stopping the following units: (?:.*, )?-\.mount'
     near: occurred while switching
-    cause: the new system mounts / in another way, which needs a reboot
+    cause: the new system mounts / differently, which needs a reboot
     remedy: &run-nixos-rebuild >-
       Run `plasmatui update NODE --next-boot`, then `plasmatui reboot NODE`.
       If you ran nixos-rebuild yourself, use `nixos-rebuild boot`.
@@ -70,7 +70,7 @@ rules:
 
   - id: activation-failed
     match: Pre-switch check '(?P<name>[^']+)' failed
-    cause: the check {name} before the switch failed
+    cause: the pre-switch check {name} failed
     remedy: Correct what the check reports. `NIXOS_NO_CHECK=1` skips the checks.
     example: Pre-switch check 'diskSpace' failed
 
@@ -136,7 +136,7 @@ rules:
 
   - id: activation-failed
     match: 'Failed to (?:start|restart|reload|stop) (?P<unit>\S+): Unit (?P<masked>\S+) is masked'
-    cause: the unit {masked} is masked on the node, so that {unit} cannot start
+    cause: the unit {masked} is masked on the node, so {unit} cannot start
     remedy: Run `systemctl unmask {masked}` on the node, then switch again.
     example: 'Failed to start local-fs.target: Unit srv.mount is masked.'
 
@@ -157,8 +157,8 @@ rules:
     places: [switch]
     cause: '{unit} did not {job}'
     remedy: >-
-      Read `journalctl -u {unit}` on the node. A unit that is inactive, and not failed, waited in vain for a device, an
-      interface or another unit.
+      Read `journalctl -u {unit}` on the node. A unit that is inactive, and not failed, timed out waiting for a device,
+      an interface or another unit.
     example: Failed to start nginx.service
 
   - id: activation-failed

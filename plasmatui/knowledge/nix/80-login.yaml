@@ -24,7 +24,7 @@ rules:
       - 'Load key \"(?P<path>[^\"]+)\": bad permissions'
       - Permissions \d+ for '(?P<other>[^']+)' are too open
     retried: true
-    cause: 'ssh does not use the private key, because others can read it: {path}{other}'
+    cause: 'ssh refuses to use the private key, because others can read it: {path}{other}'
     remedy: Run `chmod 600` on the private key that `ssh.key` or `-i` names.
     example: Permissions 0644 for '/home/a/k' are too open.
 
@@ -32,14 +32,13 @@ rules:
     match: Bad owner or permissions on (?P<path>\S+)
     cause: 'ssh on this host refuses its configuration: {path} has the wrong owner, or others can write to it'
     remedy: >-
-      Check the file with `ls -lL {path}`. If ssh comes from nix on another distribution, use the ssh of the
-      distribution.
+      Check the file with `ls -lL {path}`. If ssh comes from nix on another distribution, use the distribution's ssh.
     example: Bad owner or permissions on /etc/ssh/ssh_config.d/a.conf
 
   - id: ssh-hostkey-changed
     match: REMOTE HOST IDENTIFICATION HAS CHANGED
     retried: true
-    cause: the node has another SSH host key than expected
+    cause: the node's SSH host key is not the expected one
     example: '@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @'
 
   - id: ssh-refused
@@ -47,8 +46,7 @@ rules:
     retried: true
     cause: the SSH host key of {host} is not pinned
     remedy: >-
-      Compare the key with the one on the node's console, and add it to the file of known host keys that `plasmatui
-      info` names.
+      Compare the key with the one on the node's console, and add it to the known hosts file shown by `plasmatui info`.
     example: No ED25519 host key is known for 10.0.0.5 and you have requested strict checking.
 
   - id: ssh-hostkey-changed
@@ -62,8 +60,8 @@ rules:
     retried: true
     cause: the node does not accept the SSH key
     remedy: >-
-      Add the public key of `ssh.key` in the inventory to `~/.ssh/authorized_keys` of the user who logs in, usually
-      root. An installer's image must contain it.
+      Add the public key of `ssh.key` in the inventory to `~/.ssh/authorized_keys` of the SSH user, usually root. An
+      installer's image must contain it.
     example: 'root@10.0.0.7: Permission denied (publickey).'
 
   - id: ssh-refused
@@ -77,7 +75,7 @@ rules:
     match: 'kex_exchange_identification: (?P<why>.+)'
     retried: true
     cause: sshd drops the connection ({why}); after failed logins it does so for about a minute
-    remedy: Wait a minute, then correct key or password and try again.
+    remedy: Wait a minute, then correct the key or password and try again.
     example: 'kex_exchange_identification: read: Connection reset by peer'
 
   - id: ssh-refused
@@ -93,8 +91,8 @@ rules:
     retried: true
     cause: 'SSH to {host} port {port}: {why}'
     remedy: >-
-      Check on the console that the node runs, has its address, and runs sshd. Check address, cabling, VLAN and
-      firewall.
+      Check on the console that the node is up, has its address, and is running sshd. Check the address, cabling, VLAN
+      and firewall.
     example: 'ssh: connect to host 10.0.0.7 port 22: Connection timed out'
 
   - id: install-failed
@@ -108,6 +106,6 @@ rules:
 
   - id: ssh-refused
     match: Unable to find a command to use to escalate privileges
-    cause: the user who logs in is not root, and the node has neither sudo nor doas
+    cause: the SSH user is not root, and the node has neither sudo nor doas
     remedy: 'Log in as root: `ssh.user` in the inventory.'
     example: 'aborted: Unable to find a command to use to escalate privileges: Could not find sudo or doas'

@@ -39,6 +39,6 @@ rules:
       - 'client_loop: send disconnect'
       - Timeout, server .* not responding
     places: [login, kexec, node-build, root-build, load, disks, copy, files, install]
-    cause: 'the connection to the node was lost during this: {what}; it may have rebooted, panicked or lost power'
-    remedy: Check on the console that the node runs, has its address, and runs sshd.
+    cause: 'the connection to the node was lost during this step: {what}; it may have rebooted, panicked or lost power'
+    remedy: Check on the console that the node is up, has its address, and is running sshd.
     example: Connection to 127.0.0.1 closed by remote host.

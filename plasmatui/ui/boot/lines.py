@@ -81,7 +81,15 @@ def wrong_parts(context: Context) -> list[Part]:
     )
     parts = [(f"  {n} {one if n == 1 else many}", f"bold role-{role}") for n, one, many, role in counted if n]
     empty = side.images is not None and not (images or side.images.unmanaged or side.images.problem)
-    return [*parts, ("  no image is published", "bold role-warning")] if empty else parts
+    is_missing = empty and not _are_images_served(context)
+    return [*parts, ("  no image is published", "bold role-warning")] if is_missing else parts
+
+
+def _are_images_served(context: Context) -> bool:
+    """Whether the web server has every node's image. It may keep them elsewhere than in our directory."""
+    checked = context.store.pxe.services
+    services = () if checked is None else checked.services
+    return any(service.name == "images" and service.state is CheckState.OK for service in services)
 
 
 def _without_image(context: Context) -> list[str]:
@@ -135,7 +143,9 @@ def _images(context: Context) -> list[TextLine]:
         return [*lines, _nothing("images", f"{context.glyphs['error']} {told.problem}", "role-error")]
     for version in told.versions:
         lines += _version(context, version, told.versions)
-    if not told.versions:
+    if not told.versions and _are_images_served(context):
+        lines.append(_nothing("images", "the images that are served were not published by plasmatui"))
+    elif not told.versions:
         lines.append(_nothing("images", "no version is published. Run plasmatui images build, then deploy"))
     for profile in told.unmanaged:
         text = f"   {context.glyphs['none']} nixos/{profile} was not published by plasmatui, and is left alone"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 from time import monotonic
 from typing import TYPE_CHECKING
@@ -58,7 +58,7 @@ class NodeActions:
         """Do the next step for the selected nodes."""
         context, targets = self._main.context, self._targets()
         if (step := remedies.step_for(context, targets)) is not None:
-            self.apply(step, targets)
+            self.apply(step, partial(remedies.step_for, context, targets), targets)
         elif targets:
             self._main.refused = monotonic()
             worst, listing = context.keymap.first("nodes.attention"), context.keymap.first("global.problems")
@@ -67,19 +67,31 @@ class NodeActions:
             )
             self._main.tell(f"There is no fault to fix on {fold(targets)}.{elsewhere}")
 
-    def apply(self, step: NextStep, selection: tuple[str, ...] = ()) -> None:
-        """Open the dialog or the recipe of a step, or say what it waits for. `selection`: the nodes for which it was
-        asked. The dialog begins by naming any others."""
+    def apply(self, step: NextStep, current: Callable[[], NextStep | None], selection: tuple[str, ...] = ()) -> None:
+        """Open the dialog or the recipe of a step, or wait for one.
+
+        Args:
+            current: returns the step as it is now.
+            selection: the nodes for which it was asked. The dialog begins by naming any others.
+        """
         if isinstance(step, ByHand):
             self._apply_by_hand(step, selection)
         elif isinstance(step, Wait):
-            self._main.refused = monotonic()
-            self._main.tell(f"{step.why} There is nothing to do yet.")
+            self._wait_for_step(step, current, selection)
         elif reason := self._main.context.disabled(BY_ID["nodes.retry"]):
             self._main.tell(f"{step.line}: {reason}", "warning")
         else:
             self._main.context.fault = dialog_lines(self._main.context, step)
             self._open_dialog(step, selection)
+
+    def _wait_for_step(self, wait: Wait, current: Callable[[], NextStep | None], selection: tuple[str, ...]) -> None:
+        from plasmatui.ui.dialogs.waiting import WaitingDialog
+
+        def waited(step: NextStep | None) -> None:
+            if step is not None:
+                self.apply(step, current, selection)
+
+        self._main.app.push_screen(WaitingDialog(wait, current), waited)
 
     def _open_dialog(self, step: Run, selection: tuple[str, ...]) -> None:
         self._main.context.meant = frozenset(selection)

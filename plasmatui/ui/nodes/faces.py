@@ -55,6 +55,7 @@ def shown_words(context: Context, name: str) -> str:
     words = [
         condition.words(),
         condition.words(2),
+        condition,  # its name in JSON and in `state=`
         standing(state, context.glyphs, 0.0, context.work.get(name)).word,
         role_of(node, context.store.groups),
         duty_of(context, name),

@@ -24,14 +24,14 @@ from plasmatui.ui.nodes.remedies import advice_lines, evidence_lines, fix_key, s
 _SENTENCES = {
     "off": "The machine is off.",
     "drained": "The node is drained.",
-    "serves": "The node is still serving.",
-    "runs": "The machine is still running.",
+    "in service": "The node is still serving.",
+    "running": "The machine is still running.",
 }
 
 
 def duty_of(context: Context, name: str) -> str:
-    """Return what a node does that needs a part or is unwatched: "serves", "runs", "drained" or "off". Return "" if
-    that is not known, and for all other nodes."""
+    """Return what a node does that needs a part or is partly monitored: "in service", "running", "drained" or "off".
+    Return "" if that is not known, and for all other nodes."""
     state = context.store.state(name)
     verdict = judge(state).verdict
     if verdict not in (Verdict.NEEDS_PART, Verdict.UNWATCHED) or state.operation or state.runs_installer:
@@ -42,8 +42,8 @@ def duty_of(context: Context, name: str) -> str:
         return "drained"
     known = context.store.services.get(name)
     if known is not None and any(each.status is Health.OK for each in known.services):
-        return "serves"
-    return "runs" if state.power.value is Power.ON and verdict is Verdict.NEEDS_PART else ""
+        return "in service"
+    return "running" if state.power.value is Power.ON and verdict is Verdict.NEEDS_PART else ""
 
 
 def fault_lines(

@@ -94,7 +94,7 @@ def _keys_for(context: Context, problem: Problem) -> str:
     is_nodes_own = label_of(own, problem.nodes) == label_of(step_of_problem(context, first), problem.nodes)
     command = own.then if isinstance(own, ByHand) else own
     skips_nodes = isinstance(command, Run) and set(command.nodes) < set(problem.nodes) and problem.key != QUORUM_LOST
-    return key if is_nodes_own and not skips_nodes else f"{context.keymap.first('global.problems')} F"
+    return key if is_nodes_own and not skips_nodes else f"{context.keymap.first('global.problems')} then F"
 
 
 def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
@@ -112,7 +112,7 @@ def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
     is_for_some = sample == problem.nodes and set(step.nodes) < set(sample)
     long = label_of(step, () if is_for_some else problem.nodes)
     if isinstance(step, ByHand) and step.then is not None:  # without its doubt, it must not read as a recommendation
-        long, short = f"review {long}", "review"
+        long, short = f"check and {long}", "check"
     return [[(f"  {keys}", _KEY), (f" {label}", "")] for label in (long, short)]
 
 

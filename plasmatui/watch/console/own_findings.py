@@ -84,6 +84,8 @@ def _entry(written: object, before: list[Entry]) -> Entry:
         raise ValueError(f"id {entry.id!r} exists already")
     if not entry.console or entry.step_error:
         raise ValueError(f"{entry.id}: expected `console` with the messages that raise it, and no `step_error`")
+    if entry.title:
+        raise ValueError(f"{entry.id}: `title` is only for the built-in findings; yours is shown by its id")
     if sum(len(listed(cause.text)) for each in (*before, entry) for cause in each.console) > MAX_TEXTS:
         raise ValueError(f"{entry.id}: the file has more than {MAX_TEXTS} texts")
     console = tuple(_cause(cause, entry.id) for cause in entry.console)

@@ -45,7 +45,7 @@ async def judge(code, output):
         (4, f"{BEGUN}Failed to reload a.service: It is masked.\n{UNITS}", "activation-failed", "a.service", ""),
         (4, f"{BEGUN}A dependency job for a.service failed. See\n{UNITS}", "activation-failed", "a.service", ""),
         (4, f"{BEGUN}warning: user activation for ann failed\n{SECRET}", "activation-failed", "agenix", ""),
-        (4, f"{BEGUN}{SECRET}{UNITS}", "activation-failed", "before that a secret of agenix", "agenix --rekey"),
+        (4, f"{BEGUN}{SECRET}{UNITS}", "activation-failed", "before that an agenix secret", "agenix --rekey"),
         (4, f"{BEGUN}Failed to run activate script\n{UNITS}", "activation-failed", "activate script", ""),
         (4, BEGUN, "activation-failed", "it names none", ""),
         (1, "OSError: [Errno 28] No space left on device: '/boot/x'\nFailed to install bootloader\n",

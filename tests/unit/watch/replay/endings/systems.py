@@ -17,19 +17,19 @@ SYSTEMS = {
     "debian-installer, no disk": (
         "No disk drive was detected. If you know the name of the driver, you can select it.",
         "emergency-shell",
-        "does not find a disk",
+        "cannot find a disk",
     ),
     "debian-installer, no boot loader": ("Unable to install GRUB in /dev/sda", "install-failed", "GRUB"),
     "subiquity, no configuration": (
         "cloud-init[1400]: url_helper.py[WARNING]: Calling 'http://172.20.4.1/ai/meta-data' failed [0/-1s]: 404",
         "http-unreachable",
-        "waits for a person",
+        "is waiting for input",
     ),
     "esxi, no driver": ("No network adapters were detected.", "installer-no-network", "no driver"),
     "freebsd, no root": (
         "Mounting from nfs: failed with error 2: unknown file system.\nmountroot> ",
         "emergency-shell",
-        "does not find a disk or image",
+        "cannot find a disk or image",
     ),
     "alpine, no packages": (
         " * Installing packages to root filesystem: http://x/main: network error (check Internet connection and firewall)",
@@ -69,7 +69,7 @@ SYSTEMS = {
     "coreos-installer, another disk": (
         "[   40.0] coreos-installer-service[1500]: Error: couldn't find disk /dev/sda\nThe CoreOS installer has failed",
         "emergency-shell",
-        "does not find a disk",
+        "cannot find a disk",
     ),
     "talos, a key that is unknown": (
         '[    9.0] [talos] controller failed {"error": "failed to parse config: unknown keys found during decoding"}',
@@ -96,12 +96,12 @@ SYSTEMS = {
     "systemd waits for a disk": (
         "[   ***] A start job is running for dev-disk-by\\x2dlabel-root.device (1min 28s / 1min 30s)",
         "emergency-shell",
-        "does not find a disk",
+        "cannot find a disk",
     ),
     "debian's installer, no preseed": (
         "Failed to retrieve the preconfiguration file\nThe file needed for preconfiguration could not be retrieved from\n[Press enter to continue]",
         "http-unreachable",
-        "does not get its configuration",
+        "cannot fetch its configuration",
     ),
     "anaconda, no kickstart": (
         "[    9.1] dracut-initqueue[702]: Warning: anaconda: failed to fetch kickstart from http://172.20.4.1/7.ks\n<<< NixOS Stage 2 >>>\nStarting installer, one moment...",
@@ -113,7 +113,7 @@ SYSTEMS = {
         "emergency-shell",
         'rejects its configuration: 9 | ignoredisk : Disk "sdx"',
     ),
-    "anaconda, no repository": ("       (Error setting up software source)", "http-unreachable", "source of packages"),
+    "anaconda, no repository": ("       (Error setting up software source)", "http-unreachable", "package source"),
     "subiquity, an error of curtin": (
         "finish: subiquity/Install/install/curtin_install: FAIL: status 3\nAn error occurred. Press enter to start a shell",
         "install-failed",
@@ -147,7 +147,7 @@ SYSTEMS = {
     "linuxrc, no repository": (
         "*** Could not find the openSUSE Leap 15 Repository.",
         "http-unreachable",
-        "source of packages",
+        "package source",
     ),
     "a root that is not mounted": (
         "Refusing to run in unsupported environment where /usr/ is not populated.\nsystemd[1]: Freezing execution.",

@@ -1,0 +1,73 @@
+"""A fault's headline names its cause, and the fault has one step."""
+
+import pytest
+from msgspec.structs import replace
+
+from plasmatui.model.catalogue import entries
+from plasmatui.model.health import LOGIN_REFUSED
+from plasmatui.model.life_signs import LifeSigns, Passphrase
+from plasmatui.model.node import Finding
+from plasmatui.model.parts import Defect, Part, PartKind
+from plasmatui.model.words import Severity
+from plasmatui.remote.failures import AgentGoneError, ConnectError, Why, login_defect
+from plasmatui.report.faults import explained, fault_words, faults_to_show
+from plasmatui.report.glyphs import Glyphs
+from plasmatui.report.next_steps import Situation
+from plasmatui.report.problems import problems
+from tests.support.states import finding, node
+
+LOGIN = Part("", PartKind.LOGIN, LOGIN_REFUSED, "login")
+REFUSED_KEY = finding("login-lost", replace(LOGIN, defect=Defect.KEY_REFUSED))
+SUPPLY = Part("PSU2 Status", PartKind.SUPPLY, label="PSU2")
+DATA = Part("/srv", PartKind.FILE_SYSTEM)
+TILE_WIDTH = 24
+
+
+def test_every_finding_has_its_own_short_title():
+    titles = [entry.title for entry in entries()]
+    assert [title for title in titles if not 0 < len(title) <= TILE_WIDTH] == []
+    assert len(set(titles)) == len(titles)
+
+
+@pytest.mark.parametrize(
+    ("found", "signs", "title"),
+    [
+        (finding("node-down"), LifeSigns(), "down"),
+        (finding("node-down"), LifeSigns(console_moves=True), "down"),
+        (finding("node-down"), LifeSigns(is_locked_up=True, console_moves=True), "kernel locked up"),
+        (finding("node-down"), LifeSigns(passphrase=Passphrase.NOT_STORED), "waiting for passphrase"),
+        (finding("login-lost", LOGIN), LifeSigns(), "SSH login fails"),
+        (REFUSED_KEY, LifeSigns(), "SSH key refused"),
+        (finding("bmc-auth"), LifeSigns(), "BMC password refused"),
+        (finding("part-failed", SUPPLY), LifeSigns(), "PSU2 fault"),
+        (finding("part-failed", replace(SUPPLY, defect=Defect.NO_INPUT_POWER)), LifeSigns(), "PSU2 has no input power"),
+        (finding("storage-missing", DATA), LifeSigns(), "/srv missing"),
+        (finding("storage-missing", replace(DATA, defect=Defect.DISK_GONE)), LifeSigns(), "/srv disk missing"),
+        (replace(finding("missed-update"), operation=7), LifeSigns(), "missed update 7"),
+        (finding("missed-update"), LifeSigns(), "missed update"),
+        (Finding("tpm-locked", Severity.ERROR, "A site's own finding.", "", 100.0), LifeSigns(), "tpm locked"),
+    ],
+)
+def test_tile_and_problems_show_the_same_cause(found, signs, title):
+    state = node("n1", found, signs=signs)
+    assert fault_words(state, faults_to_show(state)) == title
+    assert [each.state for each in problems({"n1": state}, (), (), (), (), 200.0)] == [title]
+
+
+@pytest.mark.parametrize(("found", "blames_network"), [(REFUSED_KEY, False), (finding("login-lost", LOGIN), True)])
+def test_refused_key_gets_no_advice_about_the_network(found, blames_network):
+    step = Situation({"n1": node("n1", found)}, (), {}, (), 1000.0).next_step("n1")
+    assert ("network" in step.what, "authorized_keys" in step.what) == (blames_network, not blames_network)
+
+
+def test_only_the_node_can_refuse_a_key():
+    assert login_defect(ConnectError("ssh-refused", "", Why.DENIED)) is Defect.KEY_REFUSED
+    assert login_defect(ConnectError("ssh-refused", "", Why.OWN_KEY)) is None
+    assert login_defect(AgentGoneError("n1", "/run/agent")) is None
+
+
+@pytest.mark.parametrize(("severity", "has_remedy"), [(Severity.ERROR, True), (Severity.INFO, False)])
+def test_consequence_of_another_boot_error_has_no_remedy(severity, has_remedy):
+    panic = Finding("kernel-panic-rootfs", severity, "No root file system.", "Check the initrd.", 100.0)
+    text = " ".join(line.plain for line in explained(Glyphs(), panic, 200.0))
+    assert ("Check the initrd." in text) is has_remedy
