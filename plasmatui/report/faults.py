@@ -42,7 +42,7 @@ _OF_DEFECTS: Final = {
     Defect.KEY_REFUSED: "SSH key refused",
     Defect.HOST_KEY_CHANGED: "SSH host key changed",
     Defect.NO_INPUT_POWER: "has no input power",
-    Defect.DISK_GONE: "disk missing",
+    Defect.DISK_GONE: "disk gone",
 }
 """That of a login stands alone. The others follow the name of their part."""
 _OF_ARRAYS: Final = {

@@ -44,7 +44,7 @@ async def test_a_vanished_disk_is_a_fault_until_it_is_back(site, machine):
     assert await site.told(200) == [["RESOLVED n001: file-system-failed /data", "RESOLVED n001: storage-missing /data"]]
 
 
-@pytest.mark.parametrize(("is_there", "title"), [(True, "/data missing"), (False, "/data disk missing")])
+@pytest.mark.parametrize(("is_there", "title"), [(True, "/data missing"), (False, "/data disk gone")])
 async def test_unmounted_file_system_says_whether_its_disk_is_gone(site, machine, is_there, title):
     machine.fstab += f"{DISK} /data xfs defaults 0 2\n"
     machine.failures[DISK] = Completed(0 if is_there else 1)

@@ -170,7 +170,7 @@ def test_proposed_step(path, shape, reason, forbids):
         elif forbids and reason is not BUSY:  # only the operation asks a node whether it is busy, and then waits
             assert {step["kind"] for step in steps} == {"by-hand"}, steps
             if (path, reason) == (fail_service, LOST):  # the lost disk is then the fault itself
-                words = "/srv/data disk missing"
+                words = "/srv/data disk gone"
             assert any(words in step["text"] for step in steps), steps
 
 

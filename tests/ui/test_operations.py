@@ -393,7 +393,7 @@ async def test_a_node_that_failed_while_others_run_has_a_step_in_the_first_view(
         shown = "F provision node01" if is_retried else "Operation 7 has failed on node01"
         await ui.settle(lambda: shown in ui.main.view.detail.pane.text)
         await ui.press("F")
-        await ui.settle(lambda: "(boot, install and join)" in ui.text() if is_retried else ui.toasts())
+        await ui.settle(lambda: "(boot, install and join)" in ui.text() if is_retried else "Waiting." in ui.text())
         assert "no fault" not in " ".join(ui.toasts())
 
 

@@ -3,6 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
+from plasmatui.engine.health.part_faults import NodeParts
+from plasmatui.engine.health.sensors import Sensors
+from plasmatui.model.bmc import SensorReading
 from plasmatui.model.catalogue import entries
 from plasmatui.model.health import LOGIN_REFUSED
 from plasmatui.model.life_signs import LifeSigns, Passphrase
@@ -42,7 +45,7 @@ def test_every_finding_has_its_own_short_title():
         (finding("part-failed", SUPPLY), LifeSigns(), "PSU2 fault"),
         (finding("part-failed", replace(SUPPLY, defect=Defect.NO_INPUT_POWER)), LifeSigns(), "PSU2 has no input power"),
         (finding("storage-missing", DATA), LifeSigns(), "/srv missing"),
-        (finding("storage-missing", replace(DATA, defect=Defect.DISK_GONE)), LifeSigns(), "/srv disk missing"),
+        (finding("storage-missing", replace(DATA, defect=Defect.DISK_GONE)), LifeSigns(), "/srv disk gone"),
         (replace(finding("missed-update"), operation=7), LifeSigns(), "missed update 7"),
         (finding("missed-update"), LifeSigns(), "missed update"),
         (Finding("tpm-locked", Severity.ERROR, "A site's own finding.", "", 100.0), LifeSigns(), "tpm locked"),
@@ -71,3 +74,10 @@ def test_consequence_of_another_boot_error_has_no_remedy(severity, has_remedy):
     panic = Finding("kernel-panic-rootfs", severity, "No root file system.", "Check the initrd.", 100.0)
     text = " ".join(line.plain for line in explained(Glyphs(), panic, 200.0))
     assert ("Check the initrd." in text) is has_remedy
+
+
+@pytest.mark.parametrize(("state", "defect"), [("Power input lost", Defect.NO_INPUT_POWER), ("Failure", None)])
+def test_power_supply_without_input_is_not_called_broken(state, defect):
+    sensor = SensorReading("PSU2 Status", "Power Supply", None, "", "critical", ("Present", state), present=True)
+    (fault,) = Sensors([sensor], NodeParts()).reading().faults
+    assert fault.part.defect is defect
