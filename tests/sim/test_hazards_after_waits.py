@@ -6,8 +6,9 @@ import json
 import pytest
 
 from plasmatui.operations.members import rolling, workloads
-from plasmatui.operations.runner import hazard_check, rollout_hazards
+from plasmatui.operations.runner import hazard_check
 from plasmatui.sim.host.commands import table
+from plasmatui.storage import presence
 from tests.support.days.meanwhile import lose_disk, open_console, output_of, start_typing, stop_service
 from tests.support.days.scene import scene_of
 from tests.support.days.site import Shape
@@ -157,7 +158,7 @@ def test_command_may_unmount_a_file_system_whose_disk_is_still_there(monkeypatch
     async def absent_devices(_, entries):
         return frozenset(() if has_disk else (entry.path for entry in entries))
 
-    monkeypatch.setattr(rollout_hazards, "ask_absent_devices", absent_devices)
+    monkeypatch.setattr(presence, "ask_absent_devices", absent_devices)
     with scene_of(PLAIN) as scene:
         number = scene.start("reboot NODE --run 'sleep 30'")
         wait_for_step(scene, number, "wait-command")

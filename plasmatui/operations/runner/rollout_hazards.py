@@ -11,17 +11,14 @@ import time
 from collections.abc import Collection
 from typing import Final, Protocol
 
-from plasmatui.model.command import CommandError
 from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
 from plasmatui.model.health import FILE_SYSTEM_FAILED, STORAGE_MISSING
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, Step
+from plasmatui.model.parts import Defect, Part, PartKind
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.runner.history import History
 from plasmatui.operations.runner.site import Site
-from plasmatui.remote.apart import ask_apart, output_of
-from plasmatui.storage.fstab import parse_fstab
-from plasmatui.storage.presence import FSTAB_ARGV, ask_absent_devices
 from plasmatui.trace.surprises import check_skipped
 
 RECENT: Final = 10.0
@@ -79,22 +76,14 @@ def _activates(step: Step) -> bool:
     return step.effect is Effect.INTERRUPTS and step.phase is Phase.SWITCH
 
 
-def _missing_storage(state: NodeState) -> frozenset[str]:
+def _missing_storage(state: NodeState) -> tuple[Part, ...]:
     finding = state.finding(STORAGE_MISSING)
-    return frozenset(() if finding is None else finding.parts)
+    return () if finding is None else finding.subjects
 
 
-async def _with_present_disk(node: str, site: Site, paths: frozenset[str]) -> frozenset[str]:
-    """Return those mount points of fstab whose disk the node still has, so that its next boot will mount them."""
-    if not paths:
-        return paths
-    try:
-        host = site.hosts().system(node)
-        (fstab,) = await ask_apart(host, [FSTAB_ARGV])
-        entries = [entry for entry in parse_fstab(output_of(fstab)) if entry.path in paths]
-        return frozenset(entry.path for entry in entries) - await ask_absent_devices(host, entries)
-    except CommandError:
-        return frozenset()
+def _is_only_unmounted(part: Part) -> bool:
+    """Whether the node still has the disk of a missing file system, so that its next boot will mount it."""
+    return part.kind is PartKind.FILE_SYSTEM and part.defect is not Defect.DISK_GONE
 
 
 class RolloutHazards:
@@ -134,8 +123,7 @@ class RolloutHazards:
         state = work.site.state(work.node)
         if has_command_run:  # it may stop services and unmount their storage to prepare the reboot
             self._excused_stops = frozenset(state.units_down.stopped)
-            self._excused_mounts = _missing_storage(state)
-        self._excused_mounts = await _with_present_disk(work.node, work.site, self._excused_mounts)
+            self._excused_mounts = frozenset(part.name for part in _missing_storage(state))
         found = self.known(steps, is_untouched=is_untouched)
         if self._excused_stops is None:  # from now on, our own cordon must not hide a newly stopped service
             self._excused_stops = frozenset(state.units_down.stopped)
@@ -150,9 +138,12 @@ class RolloutHazards:
         if is_untouched:
             return [each for each in found if each.kind not in _OF_CHANGED_SYSTEM]
         kinds = set(_OF_NODE_IN_MAINTENANCE)
-        if _missing_storage(state) <= self._excused_mounts and not state.finding(FILE_SYSTEM_FAILED):
+        if all(map(self._is_excused, _missing_storage(state))) and not state.finding(FILE_SYSTEM_FAILED):
             kinds.remove(HazardKind.LOST_STORAGE)
         return [each for each in found if each.kind in kinds]
+
+    def _is_excused(self, missing: Part) -> bool:
+        return missing.name in self._excused_mounts and _is_only_unmounted(missing)
 
     def _begun(self, steps: Collection[Step]) -> list[Step]:
         return [step for step in steps if self._work.history.begun(step.id)]
