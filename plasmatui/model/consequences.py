@@ -130,6 +130,7 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
         phases: usual seconds of each phase at this site; 0 where none is known yet.
         unchanged: it runs the new system already, so it has no turn and nothing is done to it.
         layout: None unless NixOS is installed.
+        does_not_build: its new system has failed to build, so the rest is not expected to happen.
     """
 
     reboots: Reboot = Reboot.NO
@@ -147,6 +148,7 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
     phases: dict[str, float] = {}
     unchanged: bool = False
     layout: DiskLayout | None = None
+    does_not_build: bool = False
 
 
 class GuardName(StrEnum):

@@ -19,6 +19,10 @@ OF_LOGIN: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
 
 POWER_CUT: Final = "power-cut"
 
+_OF_LOST_MACHINE: Final = frozenset(
+    (*OF_LOGIN, POWER_CUT, RUN_UNFINISHED, "timeout", "install-copy-failed", "migration-failed", "service-silent")
+)
+
 ERRORS_WITH_JOURNAL: Final = frozenset(
     (
         "activation-failed",
@@ -31,6 +35,11 @@ ERRORS_WITH_JOURNAL: Final = frozenset(
     )
 )
 """The evidence of these errors may quote a unit's journal. That can contain secrets, so it stays out of alerts."""
+
+
+def may_have_lost_machine(error: str) -> bool:
+    """Whether a step ends with this error when its machine stops. Any other error is a cause of its own."""
+    return error in _OF_LOST_MACHINE
 
 
 class FailedOperation(msgspec.Struct, frozen=True):

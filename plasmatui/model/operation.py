@@ -250,6 +250,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
         omitted: number of earlier steps that are left out of `steps`. Always 0 unless a summary was asked for.
         patient_until: Unix seconds until which `--yes` leaves its question open, because it may resolve by itself.
         served: `ServiceHistory.times` when its steps began. None in records of older versions.
+        machine_fault: id of the finding for a fault of the machine that made it fail, and that `message` describes.
     """
 
     node: str
@@ -273,6 +274,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
     served: int | None = None
     meanings: tuple[str, ...] = ()
     destroying: tuple[str, ...] = ()
+    machine_fault: str = ""
 
     @property
     def whole_question(self) -> str:

@@ -138,8 +138,13 @@ def expected(node: NodePlan) -> NodeRecord:
     return NodeRecord(node.node, phases=kept, wave=known.wave)
 
 
+def buildable(nodes: Iterable[NodePlan]) -> list[NodePlan]:
+    """Return the nodes on which the operation is expected to get further than the build."""
+    return [node for node in nodes if not node.skipped and not node.consequences.does_not_build]
+
+
 def estimate_of_plan(plan: Plan) -> Estimate:
-    return estimate([expected(node) for node in plan.nodes if not node.skipped], 0.0, plan.pace)
+    return estimate([expected(node) for node in buildable(plan.nodes)], 0.0, plan.pace)
 
 
 def times_of(nodes: Sequence[NodeRecord]) -> Mapping[Phase, float]:

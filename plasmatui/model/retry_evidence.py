@@ -36,7 +36,7 @@ def is_cause_gone(state: NodeState, failure: FailedOperation) -> bool:
     if failure.traits.retry is Retry.IF_BLANK:  # nothing reads such a machine, so only a second try can tell
         return not fails_again(row.error)
     if row.error in (*OF_LOGIN, POWER_CUT):
-        return _has_logged_in_since(state, failure.end)
+        return has_logged_in_since(state, failure.end)
     if row.error in _OF_BMC:
         return state.bmc.status is BmcStatus.UP and not state.bmc.finding
     # The guards and the hazards are asked before any command is proposed.
@@ -69,10 +69,10 @@ def unread_changes(state: NodeState, failure: FailedOperation) -> list[float]:
     repairs = (each for each in state.attempts if each.operation == failure.number and each.cause)
     changes = [each.end for each in repairs if not each.over]
     boot = state.stage if state.holds_system else None
-    if boot is not None and boot.outcome == "healthy" and not _has_logged_in_since(state, boot.since):
+    if boot is not None and boot.outcome == "healthy" and not has_logged_in_since(state, boot.since):
         changes.append(boot.since)
     return changes
 
 
-def _has_logged_in_since(state: NodeState, since: float) -> bool:
+def has_logged_in_since(state: NodeState, since: float) -> bool:
     return state.facts.system is not None and state.facts.system.at >= since

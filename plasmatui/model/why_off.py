@@ -5,7 +5,11 @@ from typing import Final
 
 import msgspec
 
+from plasmatui import units
 from plasmatui.model.power_report import ChassisFlag, PowerRecord
+
+_LAST_RELATIVE_STAMP: Final = 0x20000000
+"""Timestamps up to this value count from the BMC's start (IPMI 2.0, section 37.1)."""
 
 
 class OffReason(StrEnum):
@@ -58,3 +62,17 @@ class WhyOff(msgspec.Struct, frozen=True):
             return "Its BMC does not say why it is off."
         clauses = ", and that ".join(_CLAUSES[reason] for reason in self.reasons)
         return f"Its BMC reports that {clauses}."
+
+
+def bmc_lines(why_off: WhyOff) -> tuple[str, ...]:
+    """Quote the event log records and chassis flags that show why a machine is off."""
+    lines = [_record_line(record) for record in why_off.records]
+    if why_off.flags:
+        lines.append(f"BMC chassis status: {', '.join(why_off.flags)}")
+    return tuple(lines)
+
+
+def _record_line(record: PowerRecord) -> str:
+    if record.stamp is None or record.stamp <= _LAST_RELATIVE_STAMP:
+        return f"BMC event log: {record.text}"
+    return f"BMC {units.clock(record.stamp)} {record.text}"

@@ -21,7 +21,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.order import traits_of
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.orders.own import OwnOrder
-from plasmatui.model.progress import estimate_of_plan
+from plasmatui.model.progress import buildable, estimate_of_plan
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import PowerAction, without_node
 from plasmatui.report import decision
@@ -63,8 +63,8 @@ def brief_lines(
         *decision.danger_rows(plan, taking),
         *_after("Loses ", decision.loss_rows(taking, without=LossKind.VOTE), "role-warning"),
         *decision.interrupted_rows(glyph, taking),
-        *_effects(glyph, plan, taking, whole=whole),
-        *decision.way_back_rows(taking, whole=whole),
+        *_effects(glyph, plan, buildable(taking), whole=whole),
+        *decision.way_back_rows(buildable(taking), whole=whole),
         *_quorum(glyph, plan, taking),
         *_after("Skipped: ", decision.left_out_rows(plan, whole=every_reason), "role-warning"),
         *(warning_rows(plan, whole=whole) if node_notes else _plan_notes(plan)),

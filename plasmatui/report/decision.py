@@ -15,7 +15,7 @@ from plasmatui.model.consequences import Change, Consequences, Loss, LossKind, R
 from plasmatui.model.messages import group_messages
 from plasmatui.model.operation import NodePlan, Plan, RecoverOrder
 from plasmatui.model.phases import BEFORE_THE_TURN
-from plasmatui.model.progress import Estimate, estimate, expected, rounded_time
+from plasmatui.model.progress import Estimate, buildable, estimate, expected, rounded_time
 from plasmatui.model.system import Disk, flake_of
 from plasmatui.model.words import Power, without_node
 from plasmatui.report.disks import DISK_STYLES
@@ -64,15 +64,15 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[Te
         "Erases": disk_rows(taking, alone=alone, whole=True),
         "Layout": layout_rows(taking),
         "Data": danger_rows(plan, taking),
-        "Reboots": reboot_rows(glyph, taking, whole=True),
+        "Reboots": reboot_rows(glyph, buildable(taking), whole=True),
         "Loses": each_once(
             [(name, str(loss)) for name, each in summaries for loss in each.losses], "role-warning", count
         ),
-        "Moves": [[(text, "")]] if (text := moves(taking, whole=True)) else [],
+        "Moves": [[(text, "")]] if (text := moves(buildable(taking), whole=True)) else [],
         "Changes": each_once(_texts(taking, _changes), "", count),
         "Edits": [[("the inventory file", "")]] if any(node.diff for node in plan.nodes) else [],
         "Rollback": way_back_rows(taking, whole=True),
-        "Takes": _takes(plan, taking),
+        "Takes": _takes(plan, buildable(taking)),
         "Quorum": _quorum(glyph, plan, taking) if guarded else [],
         "Locked": [[(text, "bold role-warning")] for text in (plan.own_locks and f"by you: {plan.own_locks}",) if text],
         "Notes": [*each_once(notes, "role-warning", count), *remarks],

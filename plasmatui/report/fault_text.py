@@ -8,11 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import Final
 
 from msgspec.structs import replace
 
-from plasmatui import units
 from plasmatui.model.evidence import OF_SERVICES
 from plasmatui.model.failed import RUN_FAILED, RUN_LEFT_PROCESSES
 from plasmatui.model.health import IN_INSTALLER, POWER_LOST, machine_word
@@ -20,15 +18,11 @@ from plasmatui.model.judgement import Fault
 from plasmatui.model.next_step import Basis, NextStep, Run, Wait
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import PartKind
-from plasmatui.model.power_report import PowerRecord
 from plasmatui.model.repairs import ACTIONS
-from plasmatui.model.why_off import WhyOff
+from plasmatui.model.why_off import WhyOff, bmc_lines
 from plasmatui.model.words import without_node
 from plasmatui.report.faults import fault_words, fits_on_tile, parts_of, serials_of
 from plasmatui.report.finding import SHOWN, gist
-
-_LAST_RELATIVE_STAMP: Final = 0x20000000
-"""Timestamps up to this value count from the BMC's start (IPMI 2.0, section 37.1)."""
 
 
 @dataclass(frozen=True)
@@ -126,20 +120,6 @@ def _why_off(why_off: WhyOff | None) -> tuple[str, ...]:
         return ()
     is_named_by_fact = len(why_off.reasons) == 1 and (why_off.is_dangerous or why_off.has_only_lost_mains)
     return bmc_lines(why_off) or (() if is_named_by_fact else (why_off.sentence(),))
-
-
-def bmc_lines(why_off: WhyOff) -> tuple[str, ...]:
-    """Quote the event log records and chassis flags that show why a machine is off."""
-    lines = [_record_line(record) for record in why_off.records]
-    if why_off.flags:
-        lines.append(f"BMC chassis status: {', '.join(why_off.flags)}")
-    return tuple(lines)
-
-
-def _record_line(record: PowerRecord) -> str:
-    if record.stamp is None or record.stamp <= _LAST_RELATIVE_STAMP:
-        return f"BMC event log: {record.text}"
-    return f"BMC {units.clock(record.stamp)} {record.text}"
 
 
 def below_fault(step: NextStep, findings: Collection[str] = (), operations: Collection[int] = ()) -> NextStep:

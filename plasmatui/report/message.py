@@ -6,7 +6,7 @@ No line begins with text from outside, because some versions of `mail` run a lin
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from enum import Enum
 from typing import Final, NamedTuple
 
@@ -14,11 +14,13 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.judgement import Fault
 from plasmatui.model.messages import group_messages
 from plasmatui.model.next_step import ByHand, NextStep
 from plasmatui.model.node import NodeState
 from plasmatui.report.advice import step_text
+from plasmatui.report.failure_cause import aftermath, finding_behind_failure, is_advised_by_diagnosis
 from plasmatui.report.fault_text import below_fault, fault_text, fix_of
 from plasmatui.report.next_steps import Situation, merged
 from plasmatui.report.problems import urgency
@@ -77,13 +79,18 @@ def problem_lines(faults: Mapping[Subject, Fault], now: float, situation: Situat
         yield ""
         yield f"PROBLEM {nodes or 'cluster'}: {title}"
         own = {subject: faults[subject] for subject in subjects}
+        if situation is not None and (lines := _stopped_by_faults(subjects, faults, situation)):
+            yield from lines
+            yield f"  More: `plasmatui ops show {operation}`"
+            continue
         if operation:
             yield f"  {own[subjects[0]].finding.cause}"
             yield from _by_nodes((each.node, line) for each, fault in own.items() for line in fault.evidence)
         else:
             yield from _facts_and_evidence(own, situation.states if situation is not None else {}, now)
         steps = _next_steps(subjects, situation)[:MAX_STEPS] if situation is not None else []
-        if remedy and (not steps or fix_of(own[subjects[0]].finding)):
+        is_replaced = situation is not None and _is_advised_by_diagnosis(subjects, situation)
+        if remedy and (not steps or (fix_of(own[subjects[0]].finding) and not is_replaced)):
             yield f"  {remedy.replace('NODE', nodes)}"
         for step in steps:
             rest = below_fault(step, (id_,), (operation,))
@@ -91,6 +98,38 @@ def problem_lines(faults: Mapping[Subject, Fault], now: float, situation: Situat
                 rest = replace(rest, fact=f"{fold(rest.nodes)}:")
             yield f"  Next: {step_text(rest)}"
         yield f"  More: `plasmatui ops show {operation}`" if operation else f"  More: `plasmatui explain {id_}`"
+
+
+def _failure_of(subjects: list[Subject], situation: Situation) -> FailedOperation | None:
+    """Return the operation of a paragraph, if it has failed and ended, and all its nodes are known."""
+    if not all(subject.id == "failed" and subject.node in situation.states for subject in subjects):
+        return None
+    return next((each for each in situation.failed if each.number == subjects[0].operation), None)
+
+
+def _is_advised_by_diagnosis(subjects: list[Subject], situation: Situation) -> bool:
+    failure = _failure_of(subjects, situation)
+    if failure is None:
+        return False
+    return all(
+        is_advised_by_diagnosis(situation.states[row.node], row, failure.end)
+        for row in failure.nodes
+        if row.node in situation.states
+    )
+
+
+def _stopped_by_faults(subjects: list[Subject], faults: Collection[Subject], situation: Situation) -> list[str]:
+    """Return the text for a failed operation if the same message reports the faults that have stopped all its nodes.
+    Otherwise return nothing, since each message must be complete by itself."""
+    failure = _failure_of(subjects, situation)
+    if failure is None:
+        return []
+    reported = {(subject.node, subject.id) for subject in faults}
+    causes = {each.node: finding_behind_failure(situation.states[each.node], failure) for each in subjects}
+    ids = sorted({cause.id for node, cause in causes.items() if cause is not None})
+    if not all(cause is not None and (node, cause.id) in reported for node, cause in causes.items()):
+        return []
+    return [f"  {aftermath(failure, causes)} For the cause, see {', '.join(ids)} in this message."]
 
 
 def _facts_and_evidence(faults: Mapping[Subject, Fault], states: Mapping[str, NodeState], now: float) -> Iterator[str]:

@@ -135,12 +135,18 @@ def outcome(glyph: Glyphs, node: NodeRecord) -> list[Part]:
     """Return the result of a node, and the error if there is one."""
     result, message = change(glyph, node), without_node(node.message, node.node)
     error = node.error if node.error != node.state else ""
+    if message and _has_tried_rollback(node):  # the message gives the cause first, and then how the rollback ended
+        result = ""
     parts: list[Part] = [(result, "")] if result else []
     if result and (error or message):
         parts.append(("; ", ""))
     if error:
         parts.append((f"{error}: " if message else error, "bold role-error"))
     return [*parts, (message, "")] if message else parts
+
+
+def _has_tried_rollback(node: NodeRecord) -> bool:
+    return node.state is OperationState.FAILED and any(step.phase is Phase.GO_BACK for step in node.steps[-1:])
 
 
 def reason(node: NodeRecord) -> str:
@@ -219,8 +225,7 @@ def help_lines(glyph: Glyphs, record: OperationRecord, node: NodeRecord, indent:
     """Return what to do about a failed node and the log lines that show the cause, except what its message already
     contains."""
     lines = []
-    if node.state is OperationState.FAILED:
-        text = remedy(record, node)
+    if node.state is OperationState.FAILED and (text := remedy(record, node)):
         lines.append(_indented(indent, f"{glyph['arrow']} {text}", "role-busy"))
     shown = [line for line in node.evidence if line not in node.message]
     return lines + [_indented(indent, f"{glyph['sep']} {line}", "role-muted") for line in shown]
@@ -233,7 +238,8 @@ def remedy(record: OperationRecord, node: NodeRecord) -> str:
 
 def remedy_of(number: int, node: NodeRecord) -> str:
     """Return what to do about a node that has failed in the operation with this number."""
-    text = node.remedy or _usual_remedy(node.error)
+    # The catalogue's remedy is for the error, which is only a symptom of a machine's fault.
+    text = node.remedy if node.remedy or node.machine_fault else _usual_remedy(node.error)
     return text.replace("NUMBER", str(number)).replace("NODE", node.node)
 
 

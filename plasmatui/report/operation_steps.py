@@ -12,6 +12,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import ERRORS_WITH_JOURNAL, RUN_LEFT_PROCESSES, FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.hazards import HazardKind
+from plasmatui.model.health import POWER_LOST
 from plasmatui.model.judgement import is_up
 from plasmatui.model.next_step import Basis, ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
@@ -147,8 +148,10 @@ def _before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe
 def after_way_back(node: str, failure: FailedOperation) -> ByHand:
     """An operation that has turned back has not stopped halfway. A retry would activate what it has rejected."""
     if node in failure.went_back:
-        what = "Correct the configuration before the next update."
-        return _after(node, failure, what, FAILED_UPDATE, f"{node} is running its previous system again.")
+        row = failure.row_of(node)
+        if row is not None and row.machine_fault == POWER_LOST:
+            return _after(node, failure, "Check its power before the next update.", FAILED_UPDATE)
+        return _after(node, failure, "Correct the configuration before the next update.", FAILED_UPDATE)
     return _after(node, failure, _FIX, FAILED_UPDATE, f"The rollback of {node} failed too.")
 
 

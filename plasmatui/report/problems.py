@@ -26,6 +26,12 @@ from plasmatui.model.why_off import WhyOff
 from plasmatui.model.words import Health, OperationState, Severity, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import OF_VERDICT, Condition, colour_of, sign_of
+from plasmatui.report.failure_cause import (
+    finding_behind,
+    finding_behind_failure,
+    is_advised_by_diagnosis,
+    operation_name,
+)
 from plasmatui.report.fault_text import short_detail
 from plasmatui.report.faults import (
     by_finding,
@@ -73,7 +79,7 @@ class Problem(msgspec.Struct, frozen=True):
         subject, state: what it is about and what is wrong, in a few words: "node07" and "kernel missing".
         finding: its severity, cause, remedy and evidence.
         operation: the number of the operation that it is about, 0 for none.
-        scope: for a failed operation, how far it got: "at node07, which went back; 8 not begun".
+        scope: for a failed operation, how far it got: "at node07; 8 not started".
         verdict: what it means for its nodes; None if it is no fault of nodes.
         serials: of the parts that it is about.
         detail: what was seen, beyond its `fact`. It is never the definition of its kind, which `explain` has.
@@ -262,39 +268,41 @@ def is_away_on_purpose(state: NodeState) -> bool:
     return state.is_drained or bool(state.operation)
 
 
-def _has_finding(row: NodeRecord, states: Mapping[str, NodeState]) -> bool:
-    return any(finding.id == row.error for finding in states[row.node].findings)
-
-
-def finding_of(rows: Sequence[NodeRecord], number: int, since: float) -> Finding:
+def finding_of(rows: Sequence[NodeRecord], number: int, since: float, states: Mapping[str, NodeState]) -> Finding:
     """Return why these nodes have failed in an operation, as a finding."""
-    reasons = by_reason(rows)
-    cause = reason(rows[0]) if len(rows) == 1 else "; ".join(f"{fold(names)}: {why}" for why, names in reasons[:3])
-    return Finding(
-        rows[0].error or "failed", Severity.ERROR, cause, remedy_of(number, rows[0]), since, rows[0].evidence
-    )
+    first, reasons = rows[0], by_reason(rows)
+    cause = reason(first) if len(rows) == 1 else "; ".join(f"{fold(names)}: {why}" for why, names in reasons[:3])
+    is_advised = is_advised_by_diagnosis(states[first.node], first, _end_of(first, since))
+    remedy = "" if is_advised else remedy_of(number, first)
+    return Finding(first.error or "failed", Severity.ERROR, cause, remedy, since, first.evidence)
+
+
+def _end_of(row: NodeRecord, otherwise: float) -> float:
+    """The rows of a `FailedOperation` have no steps."""
+    return max((step.end for step in row.steps), default=otherwise)
 
 
 def _of_failed(failure: FailedOperation, states: Mapping[str, NodeState]) -> Iterator[Problem]:
-    """An operation is not listed while the findings of its nodes say all that there is to say."""
-    rows = [row for row in failure.nodes if row.node in states]
-    if not rows or (not failure.not_begun and all(_has_finding(row, states) for row in rows)):
+    """An operation is listed only with those nodes whose own faults do not explain its failure."""
+    known = (row for row in failure.nodes if row.node in states)
+    rows = [row for row in known if finding_behind_failure(states[row.node], failure) is None]
+    if not rows:
         return
     names = tuple(row.node for row in rows)
-    back = ", which rolled back" if set(names) <= set(failure.went_back) else ""
     left = f"; {len(failure.not_begun)} not started" if failure.not_begun else ""
-    finding = finding_of(rows, failure.number, failure.end)
-    if back and not rows[0].remedy:  # the catalogue's remedy is for a node that still has the fault
+    finding = finding_of(rows, failure.number, failure.end, states)
+    has_rolled_back = set(names) <= set(failure.went_back)
+    if has_rolled_back and not rows[0].remedy:  # the catalogue's remedy is for a node that still has the fault
         finding = replace(finding, remedy="")
     yield Problem(
         f"operation {failure.number}",
         Source.FAILED,
-        f"{failure.words} {failure.number}" if " " not in failure.words else f"{failure.words} ({failure.number})",
+        operation_name(failure),
         "stopped" if left else "failed",
         finding,
         names,
         failure.number,
-        f"{'at' if left else 'on'} {_briefly(names)}{back}{left}",
+        f"{'at' if left else 'on'} {_briefly(names)}{left}",
         detail=finding.cause,
     )
 
@@ -309,8 +317,9 @@ def _of_running(record: OperationRecord, states: Mapping[str, NodeState], now: f
         )
 
     rows = [row for row in record.nodes if row.node in states]
-    if failed := [row for row in rows if row.state is OperationState.FAILED and not _has_finding(row, states)]:
-        yield problem(Source.RUNNING, f"{words} failed", failed, finding_of(failed, number, record.begin))
+    failed = [row for row in rows if row.state is OperationState.FAILED]
+    if own := [row for row in failed if finding_behind(states[row.node], row, _end_of(row, record.begin)) is None]:
+        yield problem(Source.RUNNING, f"{words} failed", own, finding_of(own, number, record.begin, states))
     if late := [row for row in rows if _fails_its_check(row, states[row.node], now)]:
         step = late[0].steps[-1]
         cause = f"Operation {number} ({words}) is waiting for it to become healthy. {step.progress}".strip()

@@ -34,8 +34,9 @@ from plasmatui.model.repairs import (
     Treatment,
 )
 from plasmatui.model.retry_evidence import allows_undrain
+from plasmatui.model.why_off import bmc_lines
 from plasmatui.model.words import BmcStatus
-from plasmatui.report.fault_text import bmc_lines, fault_text
+from plasmatui.report.fault_text import fault_text
 from plasmatui.report.faults import are_crashed_checks
 from plasmatui.report.operation_steps import basis_of, error_on, failure_fact, recipe_after, retry_of, run
 from plasmatui.report.switch_ports import last_known_ports

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Iterator
 from functools import partial
 
@@ -117,7 +118,7 @@ def test_a_node_whose_network_dies_comes_back_by_itself(rack: Site, operator: Op
     rack.rack.clear("node05")
     part = record.nodes[0]
     assert (part.state, part.error) == (FAILED, "ssh-lost"), told(record)
-    assert "rolled back automatically" in part.message
+    assert "its timer ended the trial" in part.message
     assert "healthy again" in part.message
     assert (machine.counters.orders, machine.counters.boots) == (orders, boots), "nobody had to touch it"
     system = system_of(rack, "node05")
@@ -144,8 +145,11 @@ def test_a_unit_that_had_failed_before_does_not_count(rack: Site, operator: Oper
 def test_a_build_that_fails_leaves_every_node_alone(rack: Site, operator: Operator) -> None:
     release(rack, 6)
     rack.rack.fault("node06", "build-fails")
+    summary = rack.cli("update", "node06", "--plan").out
     record = operator.run(UpdateOrder(batch=4), "node05", "node06", "node01")
     rack.rack.clear("node06")
+    assert "DOES NOT BUILD" in summary
+    assert not re.search(r"About \d|[Ii]t will reboot|will move", summary), summary
     assert record.state is FAILED, told(record)
     assert (node_of(record, "node06").state, node_of(record, "node06").error) == (FAILED, "build-failed")
     others = [node_of(record, name) for name in ("node05", "node01")]

@@ -122,8 +122,12 @@ async def test_a_failure_ends_when_it_is_retried_or_superseded(rack_cockpit):
         await engines.run(order, ("node01",))
         await ui.settle(lambda: [row.node for each in store.failed for row in each.nodes] == ["node02"])
         await ui.plan("exclamation_mark", "F")
+        assert ui.dialog.targets == ("node02",), "the entry no longer names node01"
+        again = await ui.start("y")
+        await ui.settle(lambda: [each.number for each in store.failed] == [again.number], 200)
+        await ui.plan("escape", "1", "exclamation_mark", "F")
         await ui.start("y")
-        assert [each.number for each in store.failed if each.number == 1] == []
+        assert again.number not in [each.number for each in store.failed]
 
 
 async def test_a_plan_in_the_background_outlives_the_screen_and_then_asks(rack_cockpit, builds):
@@ -246,9 +250,7 @@ async def test_silent_services_are_counted_and_80x24_shows_all_parts(cockpit):
         assert "✓ services" not in ui.text()
         row = NodeRecord("node07", OperationState.FAILED, error="timeout", message="node07: it is not healthy")
         world.push(failed=(FailedOperation(1, "update", "update", NOW, (row,), ("node07",), ("node08", "node09")),))
-        await ui.settle(
-            lambda: "update 1 stopped at node07, which rolled back; 2 not started" in ui.main.view.health.text
-        )
+        await ui.settle(lambda: "update 1 stopped at node07; 2 not started" in ui.main.view.health.text)
         ui.main.tell("word " * 100, "warning")
         await ui.settle(lambda: "ctrl+n: all" in ui.text())
         assert sum("word word" in line for line in ui.text().splitlines()) == 2

@@ -4,12 +4,13 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.cli.show.next_steps import print_problems
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.judgement import judge
 from plasmatui.model.life_signs import LastScreen, LifeSigns
 from plasmatui.model.node import BmcState, NodeState
-from plasmatui.model.operation import BootOrder, NodeRecord, StepRecord
+from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.power_report import PowerEvent, PowerRecord
 from plasmatui.model.repairs import ACTIONS
@@ -22,6 +23,7 @@ from plasmatui.report.lines import plain
 from plasmatui.report.message import Subject, problem_lines
 from plasmatui.report.problems import problems
 from plasmatui.report.standing import standing
+from plasmatui.ui.dialogs.running import RetryDialog
 from plasmatui.ui.lines import wrapped
 from plasmatui.ui.nodes.problem_rows import problem_rows
 from plasmatui.ui.nodes.remedies import step_for
@@ -228,3 +230,20 @@ async def test_a_clean_shutdown_is_named_before_the_node_is_switched_on(cockpit,
         await ui.press("n", "F")
         assert ui.act == ("" if read_only else "power")
         assert "node08 was shut down cleanly." in (ui.dialog.pane if read_only else ui.dialog.body).text
+
+
+async def test_retry_of_stopped_boots_takes_only_the_nodes_of_its_entry(cockpit):
+    world, causes = calm(), {"node10": "kernel-missing", "node11": "pool-exhausted"}
+    rows = tuple(NodeRecord(name, OperationState.FAILED, error=cause) for name, cause in causes.items())
+    for name, cause in causes.items():
+        world.states[name] = node(name, cause, stage=STOPPED_ON_DISK, holds_system=False)
+    record = OperationRecord(3, BootOrder(), "anna", "", NOW - 60, OperationState.FAILED, rows, Pace(), NOW)
+    async with cockpit(world, (160, 48), grid=True) as ui:
+        ui.world.push(operations=(record,), failed=(FailedOperation(3, "boot", "boot", NOW, rows),))
+        await ui.settle(lambda: ui.context.store.failed)
+        await ui.press("!")
+        assert [each.nodes for each in ui.context.problems] == [("node10",), ("node11",)]
+        assert "node[10-11]" not in ui.text()
+        await ui.press("F")
+        await ui.settle(lambda: isinstance(ui.dialog, RetryDialog))
+        assert ui.dialog.targets == ("node10",)

@@ -236,7 +236,7 @@ async def test_a_node_that_was_rolled_back_is_not_told_to_go_back_again(cockpit)
     row = NodeRecord("node01", OperationState.FAILED, error="activation-failed", message="node01: it is unhealthy")
     async with cockpit(calm(), grid=True) as ui:
         ui.world.push(failed=(FailedOperation(1, "update", "update", NOW, (row,), ("node01",)),))
-        await ui.settle(lambda: "is running its previous system again" in ui.main.view.detail.pane.text)
+        await ui.settle(lambda: "Correct the configuration" in ui.main.view.detail.pane.text)
         assert "rollback" not in ui.main.view.detail.pane.text
 
 

@@ -22,6 +22,7 @@ from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import operation as report
 from plasmatui.report import pipeline
+from plasmatui.report.failure_cause import is_advised_by_diagnosis
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.next_steps import Situation
@@ -80,14 +81,14 @@ def print_outcome(
             note(coloured(phase_lines(record)))
         result(collated({name: describe(node) for name, node in records.items()}))
         for node in records.values():
-            if node.error == "unordered-reset" and node.evidence:  # only its console shows the cause
+            is_shown_by_machine = node.machine_fault or node.error == "unordered-reset"
+            if is_shown_by_machine and node.evidence:
                 note("\n".join(f"{node.node}: {clean(line)}" for line in node.evidence))
         if failed:
-            _print_remedies(record)
+            _print_remedies(record, situation)
             many = f"{_missed(records.values(), without_storage)}; details" if len(records) > 1 else "details"
             note(f"{many}: plasmatui ops show {record.number}")
-            missed = (node.node for node in records.values() if node.state is not OperationState.DONE)
-            print_next_steps(situation, missed)
+            _print_steps(record.number, records.values(), situation)
     if failed == len(records) and all(
         node.error in REFUSALS or name in without_storage for name, node in records.items()
     ):
@@ -95,10 +96,26 @@ def print_outcome(
     return code_of_results(failed, len(records))
 
 
-def _print_remedies(record: OperationRecord) -> None:
+def _print_remedies(record: OperationRecord, situation: Situation) -> None:
+    def is_advised(node: NodeRecord) -> bool:
+        state = situation.states.get(node.node)
+        return state is not None and is_advised_by_diagnosis(state, node, record.end)
+
     failed = (node for node in record.nodes if node.state is OperationState.FAILED and node.remedy)
-    for group in group_messages((node.node, report.remedy(record, node)) for node in failed):
+    for group in group_messages((node.node, report.remedy(record, node)) for node in failed if not is_advised(node)):
         note(f"to fix {fold(group.nodes)}: {clean(group.text)}")
+
+
+def _print_steps(number: int, nodes: Collection[NodeRecord], situation: Situation) -> None:
+    """Below a single failure, its step does not repeat the machine's fault or the rollback."""
+    missed = [node.node for node in nodes if node.state is not OperationState.DONE]
+    failed = [node for node in nodes if node.state is OperationState.FAILED]
+    if len(failed) != 1:
+        print_next_steps(situation, missed)
+        return
+    has_rolled_back = any(each.number == number and each.went_back for each in situation.failed)
+    is_explained = has_rolled_back or failed[0].machine_fault
+    print_next_steps(situation, missed, (failed[0].machine_fault,), (number,) if is_explained else ())
 
 
 def _who(record: OperationRecord) -> str:

@@ -11,6 +11,7 @@ from plasmatui.cli.sets import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Finding
 from plasmatui.report.advice import command_of, step_json, step_text
+from plasmatui.report.failure_cause import aftermaths
 from plasmatui.report.fault_text import below_fault, fault_text, with_evidence
 from plasmatui.report.faults import faults_to_show
 from plasmatui.report.majority import QUORUM_LOST, site_problems
@@ -20,9 +21,12 @@ from plasmatui.report.problems import Problem, Source
 MOST_SHOWN: Final = 8
 
 
-def print_next_steps(situation: Situation, nodes: Iterable[str]) -> None:
-    """They go to standard error, so that a script which reads the result gets no new lines."""
-    _print([step_text(step) for step in situation.steps(nodes)])
+def print_next_steps(
+    situation: Situation, nodes: Iterable[str], findings: Collection[str] = (), operations: Collection[int] = ()
+) -> None:
+    """They go to standard error, so that a script which reads the result gets no new lines. They do not repeat the
+    `findings` and `operations` that the command has already explained."""
+    _print([step_text(below_fault(step, findings, operations)) for step in situation.steps(nodes)])
 
 
 def print_problems(situation: Situation, nodes: Iterable[str], quoted: Collection[str] = ()) -> None:
@@ -41,6 +45,7 @@ def print_problems(situation: Situation, nodes: Iterable[str], quoted: Collectio
 
 def _line(situation: Situation, problem: Problem, nodes: list[str], step: NextStep, quoted: Collection[str]) -> str:
     subject = problem.subject
+    stopped: list[str] = []
     evidence: tuple[str, ...] = (problem.detail,) if problem.detail else ()
     if problem.source is Source.NODE and problem.key != QUORUM_LOST:
         concerned = () if isinstance(step, Wait) else step.nodes
@@ -50,12 +55,14 @@ def _line(situation: Situation, problem: Problem, nodes: list[str], step: NextSt
         faults = [each for each in faults_to_show(state) if each.finding.id == problem.finding.id]
         if faults and len(nodes) == 1:
             evidence = fault_text(state, faults, situation.now).details
+        if len(nodes) == 1:
+            stopped = aftermaths(state, situation.failed, problem.finding.id)
     rest = below_fault(step, (problem.finding.id,), (problem.operation,))
     if isinstance(step, ByHand) and rest is not step and (problem.operation or not evidence):
         evidence = step.basis.evidence or evidence
     if problem.source is Source.NODE and problem.finding.id in quoted:
         evidence = ()
-    return f"{with_evidence(f'{subject}: {problem.fact}.', evidence)} {step_text(rest)}"
+    return " ".join((with_evidence(f"{subject}: {problem.fact}.", evidence), *stopped, step_text(rest)))
 
 
 def _print(lines: list[str]) -> None:

@@ -28,7 +28,9 @@ _PUBLIC: Final[Mapping[type, str]] = {
     Part: "name label serial alias group source ending model detail",
     ArrayStatus: "name evidence",
     operation.OperationRecord: "by cli held program unknown engine overridden",
-    operation.NodeRecord: "node before after error message question answers evidence remedy meanings destroying",
+    operation.NodeRecord: (
+        "node before after error message question answers evidence remedy meanings destroying machine_fault"
+    ),
     operation.StepRecord: "id text command message progress service",
     operation.Basis: "entry commands data bmc system use answers protocol running lock kept hazards",
     operation.Origin: "client login",

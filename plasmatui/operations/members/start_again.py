@@ -62,6 +62,8 @@ async def _back(work: NodeWork) -> str:
     it."""
     if not work.history.drained() and not work.history.stopped():
         return ""
+    if work.machine_faults and not work.history.stopped():  # nothing runs on it, and `undrain` cannot help yet
+        return ""
     stopped = work.history.stopped()
     text = "its services are running"
     if stopped:

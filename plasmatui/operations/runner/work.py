@@ -11,7 +11,7 @@ import functools
 import shutil
 import time
 from collections import Counter, deque
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, TypeVar, cast
 
@@ -21,6 +21,7 @@ from plasmatui.base import sent
 from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
+from plasmatui.model.failed import may_have_lost_machine
 from plasmatui.model.operation import Basis, NodeRecord, Step, StepRecord
 from plasmatui.model.phases import Phases
 from plasmatui.model.step import Effect, Phase, record_of
@@ -43,6 +44,7 @@ from plasmatui.operations.runner.endings import (
 from plasmatui.operations.runner.guard import LONG, PATIENCE, STOPPED_PATIENCE, GuardCheck
 from plasmatui.operations.runner.hazard_check import HazardCheck
 from plasmatui.operations.runner.history import History, last_of_each
+from plasmatui.operations.runner.lost_machine import find_machine_fault
 from plasmatui.operations.runner.premise import Premise
 from plasmatui.operations.runner.records import unwritable
 from plasmatui.operations.runner.site import Site
@@ -144,6 +146,7 @@ class NodeWork:
         self.netboot: str = getattr(context.contract.order, "netboot", "")  # the image that was chosen for the boot
         self.former_boot: int | None = None
         self.destroyed = False
+        self.machine_faults: dict[str, str] = {}  # the finding behind each error that the machine has caused
         self._met: set[str] = set()
         self._retries: Counter[str] = Counter()
         self._sent = _Sent()
@@ -473,6 +476,7 @@ class NodeWork:
                 message=f"{error.message.removesuffix('.')}. {scope.warning}" if scope.warning else error.message,
                 evidence=evidence,
                 remedy=error.remedy,
+                machine_fault=self.machine_faults.get(error.id, ""),
             )
         except NodeLeftError as error:
             self.update(state=OperationState.CANCELLED, error="cancelled", message=str(error))
@@ -560,7 +564,11 @@ class NodeWork:
                     "engine status`."
                 )
                 raise NodeFailedError("journal", text)
-            async with self._guard.watched(step.limit, self._at_risk), asyncio.timeout(step.limit) as self._limit:
+            async with (
+                self._naming_machine_fault(step),
+                self._guard.watched(step.limit, self._at_risk),
+                asyncio.timeout(step.limit) as self._limit,
+            ):
                 cause = Cause(operation=self.number, node=self.node, step=step.id)
                 with sent.listening(self._sent.add if acts else None), caused_by(cause):
                     return await do()
@@ -588,6 +596,23 @@ class NodeWork:
         finally:
             self._acting = False
             self._limit = None
+
+    @contextlib.asynccontextmanager
+    async def _naming_machine_fault(self, step: Step) -> AsyncIterator[None]:
+        """Replace the words of a step's error by its machine's fault, if there is one. The error's id stays."""
+        try:
+            yield
+        except (CommandError, NodeFailedError, TimeoutError) as error:
+            self._limit = None
+            id_ = "timeout" if isinstance(error, TimeoutError) else error.id
+            if step.phase is Phase.BUILD or not may_have_lost_machine(id_):
+                raise
+            fault = await find_machine_fault(self.node, self.site, since=self.record.steps[0].begin)
+            if fault is None:
+                self.machine_faults.pop(id_, None)
+                raise
+            self.machine_faults[id_] = fault.finding
+            raise NodeFailedError(id_, fault.message, fault.evidence, fault.remedy) from None
 
     async def _settle(
         self, step: Step, prior: StepRecord, seen: Callable[[], Awaitable[bool | None]] | None, value: str
@@ -651,7 +676,7 @@ class NodeWork:
         evidence: tuple[str, ...] = (),
         remedy: str = "",
     ) -> NodeFailedError:
-        if id_ == "timeout" and not evidence:
+        if id_ == "timeout" and not evidence and id_ not in self.machine_faults:
             message, evidence, remedy = unfinished(message, "\n".join(self._printed))
         still = self.site.stood_still(started.begin)
         if still:

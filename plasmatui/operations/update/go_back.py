@@ -285,7 +285,7 @@ async def _left_out(work: NodeWork, change: Change, reason: Reason, error: NodeF
         text = f"{reason.message.rstrip('.')}. It is running {old} again, but {without_node(error.message, work.node)}"
     else:
         work.update(after="not known")
-        text = f"{reason.message}; the rollback to {old} failed: {error.message}"
+        text = f"{reason.message.rstrip('.')}; the rollback to {old} failed: {error.message}"
     return LeftOutError(reason.id, text, work.record.evidence, work.record.remedy)
 
 

@@ -165,7 +165,7 @@ class _Preview:
         except (CommandError, NodeFailedError, TimeoutError) as error:
             effect = "so it is skipped" if self._order.keep_going else "which will stop the update (see --keep-going)"
             self._note(node, f"DOES NOT BUILD, {effect}: {_reason(error, node)}")
-            return plan
+            return replace(plan, consequences=replace(plan.consequences, does_not_build=True))
         finally:
             self._progress.built += 1
         if (problem := self._contract.contradiction(node, built.toplevel)) is not None:

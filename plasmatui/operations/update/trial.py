@@ -228,7 +228,7 @@ async def _answers(work: NodeWork, change: Change) -> None:
         raise NodeFailedError("ssh-lost", text, (error.message,)) from error
     if state.running == change.old.running != change.runs and not on_trial(work, change).was_reset(state):
         seconds = f"{change.method.confirm} to {trials.ARM_DELAY + change.method.confirm} s"
-        text = f"{work.node} did not answer on SSH with the new system, and rolled back automatically {seconds} later"
+        text = f"{work.node} did not answer on SSH with the new system, so its timer ended the trial {seconds} later"
         raise NodeFailedError("ssh-lost", text)
     await require_on_trial(work, change, state)
 

@@ -96,7 +96,8 @@ class NodeActions:
     def _open_dialog(self, step: Run, selection: tuple[str, ...]) -> None:
         self._main.context.meant = frozenset(selection)
         if step.name == remedies.RETRY:
-            self._main.spawn(self._main.operations.retry_number(int(step.options[0]), selection), step.line)
+            retry = self._main.operations.retry_number(int(step.options[0]), selection or step.nodes)
+            self._main.spawn(retry, step.line)
         else:
             self._main.do(step.line)
 

@@ -22,7 +22,7 @@ from plasmatui.report.problems import Problem, Source
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.nodes.fault_lines import detail_lines
+from plasmatui.ui.nodes.fault_lines import aftermath_lines, detail_lines
 from plasmatui.ui.nodes.problem_rows import list_rows
 from plasmatui.ui.nodes.remedies import step_lines, step_of_problem
 from plasmatui.ui.nodes.summary import unread_words
@@ -121,7 +121,8 @@ class ProblemsDialog(ListDialog[Jump]):
             state = self.context.store.state(problem.nodes[0])
             if faults := [each for each in faults_to_show(state) if each.finding.id == problem.finding.id]:
                 headline = text_line((f" {sign} {state.name} {problem.fact}", f"bold {style}"))
-                return [headline, *detail_lines(state, faults, now)]
+                stopped = aftermath_lines(self.context, state.name, problem.finding.id)
+                return [headline, *detail_lines(state, faults, now), *stopped]
         return explained(glyph, replace(problem.finding, remedy=fix_of(problem.finding)), now, look=(sign, style))
 
     def _explain(self) -> None:

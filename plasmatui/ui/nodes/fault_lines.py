@@ -13,6 +13,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.parts import PartKind, Verdict
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import Health, Power
+from plasmatui.report.failure_cause import aftermaths
 from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.faults import by_finding, explained, explanation, faults_to_show, headlines, remarks_of
 from plasmatui.report.finding import TO_FIX, of_node
@@ -85,6 +86,7 @@ def fault_lines(
         body = explanation(glyph, finding, now, whole=True) if whole else detail_lines(state, faults, now)
         if faults is of_journal:
             body += journal
+        body += aftermath_lines(context, name, finding.id)
         if not blocks and (duty := duty_of(context, name)):
             body.append(text_line((f"   {_SENTENCES[duty]}", "")))
         if majority is None and own_step is not None:
@@ -138,6 +140,12 @@ def detail_lines(state: NodeState, faults: Sequence[Fault], now: float) -> list[
     return lines
 
 
+def aftermath_lines(context: Context, name: str, finding: str) -> list[TextLine]:
+    """Return what became of the operations that a node's finding has made fail."""
+    texts = aftermaths(context.store.state(name), context.store.failed, finding)
+    return [text_line((f"   {text}", ""), hang=3) for text in texts]
+
+
 def dialog_lines(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
     """Return the fault for the dialog of a step's command. The plan adds its own warnings, and the dialog of a retry
     says why the operation has failed."""
@@ -154,6 +162,8 @@ def dialog_lines(context: Context, step: ByHand | Run) -> tuple[TextLine, ...]:
             evidence = evidence if evidence and len(step.nodes) > 1 else text.details
     lines = [text_line((fact, "bold role-error"), hang=2)] if fact else []
     lines += evidence_lines(evidence)
+    if len(step.nodes) == 1 and not (command is not None and command.retry_of):
+        lines += aftermath_lines(context, step.nodes[0], step.basis.finding)
     if isinstance(step, ByHand) and (advice := " ".join((*step.notes, step.what)).strip()):
         lines.append(text_line((advice, "bold role-warning"), hang=2))
     return tuple(lines)

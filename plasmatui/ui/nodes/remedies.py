@@ -46,8 +46,12 @@ def _most_helpful(steps: Sequence[NextStep], *, prefers_first: bool = False) -> 
 def _narrowed(context: Context, step: NextStep | None, selection: Collection[str]) -> NextStep | None:
     """Return a command without its nodes that are not selected. It keeps them if it has no others, or if it is a retry
     that goes on where its operation has stopped."""
-    if not isinstance(step, Run):
-        return step
+    if isinstance(step, ByHand) and step.then is not None and step.then.name == RETRY:
+        return replace(step, then=_narrowed_command(context, step.then, selection))
+    return _narrowed_command(context, step, selection) if isinstance(step, Run) else step
+
+
+def _narrowed_command(context: Context, step: Run, selection: Collection[str]) -> Run:
     selected = tuple(filter(set(selection).__contains__, step.nodes))
     if not selected or selected == step.nodes:
         return step
@@ -59,16 +63,25 @@ def _narrowed(context: Context, step: NextStep | None, selection: Collection[str
 
 
 def step_of_problem(context: Context, problem: Problem) -> NextStep | None:
+    """Return what `F` does for an entry of the list. A retry leaves out the nodes that have entries of their own."""
     situation = context.situation
     if context.store.past is not None:
         return None
+    if problem.source is Source.FAILED:
+        return _narrowed(context, next(iter(situation.steps(problem.nodes)), None), _with_unstarted(context, problem))
     if problem.operation:
         return situation.step_after(problem.operation)
     if problem.source is not Source.NODE:
         return None
     if problem.key == QUORUM_LOST:
         return _most_helpful(situation.steps(problem.nodes), prefers_first=True)
-    return _most_helpful(merged(situation.next_step(name, problem.finding.id) for name in problem.nodes))
+    step = _most_helpful(merged(situation.next_step(name, problem.finding.id) for name in problem.nodes))
+    return _narrowed(context, step, problem.nodes)
+
+
+def _with_unstarted(context: Context, problem: Problem) -> tuple[str, ...]:
+    failures = (each for each in context.store.failed if each.number == problem.operation)
+    return (*problem.nodes, *(node for each in failures for node in each.not_begun))
 
 
 def _benefit(step: NextStep) -> tuple[bool, int]:

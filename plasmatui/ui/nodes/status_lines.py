@@ -17,6 +17,7 @@ from plasmatui.report import boot as boot_report
 from plasmatui.report import glyphs, pipeline
 from plasmatui.report import operation as report
 from plasmatui.report.conditions import URGENT, condition_of
+from plasmatui.report.failure_cause import finding_behind_failure
 from plasmatui.report.fault_text import fix_of
 from plasmatui.report.faults import explained
 from plasmatui.report.finding import of_node
@@ -28,7 +29,7 @@ from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import whole_where_room, wrapped
 from plasmatui.ui.nodes import facts
-from plasmatui.ui.nodes.fault_lines import fault_lines, in_pane, shows_step
+from plasmatui.ui.nodes.fault_lines import aftermath_lines, fault_lines, in_pane, shows_step
 from plasmatui.ui.nodes.remedies import advice_lines, fix_key, label_of, step_for, step_lines
 from plasmatui.ui.operations.progress import last_work, parts_of
 
@@ -55,8 +56,9 @@ def status_lines(
     way = label_of(step, (name,)) if key else ""
     step = step and in_pane(context, name, step)
     advice = advice_lines(step) if step is not None and state.holds_system else []
-    boot = boot_lines(context, boots, way, width, evidence, short=short, advice=advice) if boots else []
     of_boot = {finding.id for finding in boots[0].findings} if boots else set()
+    advice[:0] = (line for id_ in sorted(of_boot) for line in aftermath_lines(context, name, id_))
+    boot = boot_lines(context, boots, way, width, evidence, short=short, advice=advice) if boots else []
     found = fault_lines(context, name, without=of_boot, whole=evidence, is_low=height < LOW, journal=journal)
     last = last_work(context.store, name)
     of_operations = [each for each in context.problems if each.operation and name in each.nodes]
@@ -65,6 +67,7 @@ def status_lines(
         failures += step_lines(step, key) if failures or not state.operation else []
     found += failures
     listed = {each.operation for each in of_operations}
+    listed |= {each.number for each in context.store.failed if finding_behind_failure(state, each) is not None}
     told = last is not None and (last[1].error in of_boot or last[0].number in listed)
     work = part_lines(context, name, short=short, cause=not told) if last is not None else []
     if short and last is not None and isinstance(last[0].order, BootOrder) and boot and not last[1].question:
@@ -96,7 +99,9 @@ def _operation_lines(context: Context, problem: Problem, name: str) -> list[Text
     if problem.source is not Source.FAILED:
         return explained(context.glyphs, problem.finding, context.clock())
     failure = next(each for each in context.store.failed if each.number == problem.operation)
-    own = finding_of([row for row in failure.nodes if row.node == name], failure.number, failure.end)
+    own = finding_of(
+        [row for row in failure.nodes if row.node == name], failure.number, failure.end, context.store.states
+    )
     has_rolled_back = name in failure.went_back  # the remedy was written before that
     own = replace(own, remedy="" if has_rolled_back else fix_of(own))
     head = text_line((f" {problem.subject} {problem.state} ", "bold role-error"), (problem.scope, ""), cut=True)
@@ -249,7 +254,7 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
         lines += explained(context.glyphs, failure, context.clock()) if cause else []
     elif told := report.outcome(context.glyphs, node):
         lines.append(text_line(("   ", ""), *told))
-    once = tuple(replace(step, message="") if step.message == node.message else step for step in node.steps)
+    once = tuple(replace(step, message="") if step.message in node.message else step for step in node.steps)
     if node.phases[1:]:
         lines.append(text_line(("   ", ""), *pipeline.strip(context.glyphs, node, context.clock()), hang=3))
     if short:

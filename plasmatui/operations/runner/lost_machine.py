@@ -1,0 +1,59 @@
+"""Asks why a step has lost its machine, so that the operation reports the machine's fault and not a guess."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from dataclasses import dataclass
+from typing import Final
+
+from plasmatui.bmc.controller import BmcError
+from plasmatui.model.health import NODE_DOWN, POWER_LOST
+from plasmatui.model.repairs import BEFORE_POWER_ON
+from plasmatui.model.why_off import WhyOff, bmc_lines
+from plasmatui.model.words import BmcStatus, Power
+from plasmatui.operations.runner.site import Site
+
+BMC_TIMEOUT: Final = 20.0
+"""Seconds for which a failure waits for the BMC's answers. Our choice: a rollback may be waiting too."""
+
+
+@dataclass(frozen=True)
+class MachineFault:
+    """What has happened to a machine. `finding`: the id under which monitoring reports it."""
+
+    finding: str
+    message: str
+    evidence: tuple[str, ...]
+    remedy: str = ""
+
+
+async def find_machine_fault(node: str, site: Site, since: float) -> MachineFault | None:
+    """Return the fault that has stopped a machine after `since` (Unix seconds), or None without direct evidence."""
+    await _ask_bmc(node, site, since)
+    state = site.state(node)
+    if _has_gone_off(node, site, since):
+        why_off = state.why_off or WhyOff()
+        checks = " ".join(check for reason, check in BEFORE_POWER_ON.items() if reason in why_off.reasons)
+        return MachineFault(POWER_LOST, f"{node} went off. {why_off.sentence()}", bmc_lines(why_off), checks)
+    if state.signs.is_locked_up:
+        evidence = (f"console: {state.signs.last_line}",) if state.signs.last_line else ()
+        return MachineFault(NODE_DOWN, f"{node}: the kernel locked up", evidence)
+    return None
+
+
+async def _ask_bmc(node: str, site: Site, since: float) -> None:
+    """The last poll may be older than the failure. Both answers are published in the node's state."""
+    if site.state(node).bmc.status is not BmcStatus.UP:
+        return
+    with contextlib.suppress(BmcError, TimeoutError):
+        async with asyncio.timeout(BMC_TIMEOUT):
+            await site.machines.controller(node).power()
+            if _has_gone_off(node, site, since):
+                await site.monitoring.read_why_off(node)
+
+
+def _has_gone_off(node: str, site: Site, since: float) -> bool:
+    """A machine that was off before, or that one of our commands has switched off, has no new fault."""
+    power = site.state(node).power
+    return power.value is Power.OFF and not power.by and power.since >= since

@@ -1,0 +1,94 @@
+"""Decides who explains a failed operation. If a fault of the node made it fail, that fault gives the cause and the
+step, and the operation says only what became of it. Every view of an open failure asks this module."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import Final
+
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.failed import OF_LOGIN, FailedOperation, may_have_lost_machine
+from plasmatui.model.health import LOGIN_LOST, NODE_DOWN, POWER_LOST
+from plasmatui.model.judgement import boot_fault
+from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.retry_evidence import has_logged_in_since, was_skipped_for_storage
+from plasmatui.model.words import Power
+
+NOTICED_WITHIN: Final = 45.0
+"""Seconds after a failure within which monitoring has asked the node's services again."""
+
+_SILENCES: Final = (NODE_DOWN, LOGIN_LOST, "service-silent")
+
+
+def finding_behind(state: NodeState, row: NodeRecord, end: float, *, has_rolled_back: bool = False) -> Finding | None:
+    """Return the node's finding that explains why its part of an operation had failed by `end` (Unix seconds).
+
+    None if the operation has a cause of its own, if the fault is over, or if the node's faults began later.
+    """
+    same = state.finding(row.error)
+    if has_rolled_back:  # it has passed its checks since
+        return same if same is not None and same.since <= end else None
+    if _is_still_lost(state, row, end) and (outage := _outage_at(state, row, end)) is not None:
+        return outage
+    return same
+
+
+def finding_behind_failure(state: NodeState, failure: FailedOperation) -> Finding | None:
+    """As `finding_behind`, for an operation that has ended. None for a node on which it has not failed."""
+    row = failure.row_of(state.name)
+    if row is None:
+        return None
+    return finding_behind(state, row, failure.end, has_rolled_back=state.name in failure.went_back)
+
+
+def is_advised_by_diagnosis(state: NodeState, row: NodeRecord, end: float) -> bool:
+    """Whether the node's next step replaces the operation's remedy. It does so before monitoring has a finding."""
+    is_silent = state.signs.is_silent and not state.signs.answers
+    is_down = is_silent or state.power.value is Power.OFF
+    return state.holds_system and is_down and _is_still_lost(state, row, end)
+
+
+def _is_still_lost(state: NodeState, row: NodeRecord, end: float) -> bool:
+    has_booted_again = state.stage is not None and state.stage.begin > end
+    return may_have_lost_machine(row.error) and not has_booted_again and not has_logged_in_since(state, end)
+
+
+def _outage_at(state: NodeState, row: NodeRecord, end: float) -> Finding | None:
+    """Return the finding for an outage that had begun by `end`, although monitoring may have raised it later."""
+    if (off := state.finding(POWER_LOST)) is not None:
+        return off if min(off.since, state.power.since) <= end else None
+    if (stopped := boot_fault(state)) is not None:
+        return stopped.finding
+    silences = (each for each in state.findings if each.id in _SILENCES)
+    was_silent = row.error in OF_LOGIN or any(each.since <= end + NOTICED_WITHIN for each in silences)
+    return (state.finding(NODE_DOWN) or state.finding(LOGIN_LOST)) if was_silent or row.machine_fault else None
+
+
+def operation_name(failure: FailedOperation) -> str:
+    """Return `reboot 4`, or `power on (4)`."""
+    return f"{failure.words} ({failure.number})" if " " in failure.words else f"{failure.words} {failure.number}"
+
+
+def aftermath(failure: FailedOperation, nodes: Collection[str], *, are_obvious: bool = False) -> str:
+    """Return what became of an operation on these nodes: `Reboot 4 stopped here; node[09-10] not started.`"""
+    name = operation_name(failure)
+    name = name[0].upper() + name[1:]
+    if all(was_skipped_for_storage(failure, row) for row in failure.nodes if row.node in nodes):
+        return f"{name} skipped {'this node' if are_obvious else fold(nodes)}."
+    if failure.not_begun:
+        text = f"{name} stopped {'here' if are_obvious else f'at {fold(nodes)}'}"
+    else:
+        text = f"{name} failed {'here' if are_obvious else f'on {fold(nodes)}'}"
+    if set(nodes) <= set(failure.went_back):
+        text += ", and rolled back"
+    elif set(nodes) <= set(failure.not_back):
+        text += ", and its rollback failed too"
+    return f"{text}; {fold(failure.not_begun)} not started." if failure.not_begun else f"{text}."
+
+
+def aftermaths(state: NodeState, failed: Iterable[FailedOperation], finding: str) -> list[str]:
+    """Return what became of each operation that a node's finding with this id has made fail."""
+    causes = ((failure, finding_behind_failure(state, failure)) for failure in failed)
+    explained = (failure for failure, cause in causes if cause is not None and cause.id == finding)
+    return [aftermath(failure, (state.name,), are_obvious=True) for failure in explained]

@@ -1,0 +1,77 @@
+"""Who explains a failed operation: each fault that does, beside the one that only looks like it."""
+
+import pytest
+from msgspec.structs import replace
+
+from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
+from plasmatui.model.judgement import judge
+from plasmatui.model.node import PowerState
+from plasmatui.model.words import Power
+from plasmatui.report.failure_cause import aftermaths
+from plasmatui.report.message import Subject, problem_lines
+from plasmatui.report.next_steps import Situation
+from plasmatui.report.problems import Source, problems
+from tests.support.states import failure, finding, node
+
+END = 100.0
+"""Of the operation that `failure` returns."""
+
+
+def off_since(since):
+    return node("n1", finding("power-lost", since=since + 20), power=PowerState(Power.OFF, since))
+
+
+def down(*, silent_since, last_login=0.0):
+    findings = finding("node-down", since=silent_since + 120), finding("service-silent", since=silent_since)
+    return node("n1", *findings, facts=NodeFacts(system=SystemFacts(last_login, SystemKind.NIXOS)))
+
+
+@pytest.mark.parametrize(
+    ("state", "failed", "is_explained"),
+    [
+        (off_since(END - 5), failure("reboot", "power-cut", not_begun=("n2",)), True),
+        (off_since(END + 300), failure("reboot", "ssh-lost"), False),
+        (off_since(END - 5), failure("update", "build-failed"), False),
+        (down(silent_since=END + 300), failure("reboot", "ssh-lost"), True),
+        (down(silent_since=END + 300, last_login=END + 60), failure("reboot", "ssh-lost"), False),
+        (down(silent_since=END + 300), failure("update", "ssh-lost", went_back=("n1",)), False),
+        (down(silent_since=END + 3), failure("drain", "migration-failed"), True),
+        (down(silent_since=END + 300), failure("drain", "migration-failed"), False),
+    ],
+)
+def test_operation_keeps_its_entry_unless_the_nodes_fault_has_caused_its_failure(state, failed, is_explained):
+    found = problems({"n1": state}, (), (), (failed,), (), END + 900)
+    assert [each.source for each in found] == [Source.NODE, *([] if is_explained else [Source.FAILED])]
+    assert bool(aftermaths(state, (failed,), found[0].finding.id)) is is_explained
+
+
+@pytest.mark.parametrize(
+    ("failed", "text"),
+    [
+        (failure("reboot", not_begun=("n2", "n3")), "Reboot 7 stopped here; n[2-3] not started."),
+        (failure("update", not_back=("n1",)), "Update 7 failed here, and its rollback failed too."),
+    ],
+)
+def test_fault_says_what_became_of_the_operation(failed, text):
+    assert aftermaths(off_since(END - 5), (failed,), "power-lost") == [text]
+
+
+def test_entry_of_an_operation_names_only_the_nodes_without_a_fault_of_their_own():
+    failed = failure("reboot")
+    failed = replace(failed, nodes=(*failed.nodes, replace(failed.nodes[0], node="n2")))
+    found = problems({"n1": off_since(END - 5), "n2": node("n2")}, (), (), (failed,), (), END)
+    assert [(each.source, each.nodes) for each in found] == [(Source.NODE, ("n1",)), (Source.FAILED, ("n2",))]
+
+
+@pytest.mark.parametrize("has_fault", [True, False])
+def test_alert_of_an_operation_has_a_step_unless_its_message_also_reports_the_fault(has_fault):
+    state = off_since(END - 5)
+    fault = judge(state).worst
+    faults = {
+        Subject("n1", "failed", operation=7): fault,
+        **({Subject("n1", "power-lost"): fault} if has_fault else {}),
+    }
+    situation = Situation({"n1": state}, (), {}, (failure("reboot"),), END + 900)
+    text = "\n".join(problem_lines(faults, END, situation))
+    assert (text.count("PROBLEM n1: operation 7 failed"), text.count("Next:")) == (1, 1)
+    assert ("For the cause, see power-lost" in text) is has_fault
