@@ -137,7 +137,7 @@ rules:
     match: builder for ${DERIVATION} failed with exit code (?P<code>\d+)
     follow: ^\s+>|last \d+ log lines|nix log
     vague: true
-    cause: the build of {drv} exited with code {code}
+    cause: the build of {drv} ended with code {code}
     remedy: &read-its-whole >-
       Read the whole build log: `nix log` with the path in the evidence. Nothing was changed on the node.
     example: 'error: builder for ''/nix/store/0-a.drv'' failed with exit code 2;'
