@@ -14,7 +14,7 @@ from tests.lab.node.node import Node
 
 
 @contextlib.contextmanager
-def _started(directory: Path, **parts: object) -> Iterator[Node]:
+def started(directory: Path, **parts: object) -> Iterator[Node]:
     if reason := missing(qemu=bool(parts.get("qemu"))):
         if REQUIRE_LAB:
             raise LabError(reason)
@@ -32,13 +32,13 @@ def _started(directory: Path, **parts: object) -> Iterator[Node]:
 
 @pytest.fixture
 def container(tmp_path: Path) -> Iterator[Node]:
-    with _started(tmp_path) as node:
+    with started(tmp_path) as node:
         yield node
 
 
 @pytest.fixture(scope="module")
 def _lab_of_file(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    with _started(tmp_path_factory.mktemp("shared")) as node:
+    with started(tmp_path_factory.mktemp("shared")) as node:
         yield node
 
 
@@ -52,5 +52,5 @@ def shared_container(_lab_of_file: Node) -> Iterator[Node]:
 @pytest.fixture
 def vm(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Node]:
     """The arguments of the test's `vm` marker are those of `Setup`."""
-    with _started(tmp_path, qemu=True, **request.node.get_closest_marker("vm").kwargs) as node:
+    with started(tmp_path, qemu=True, **request.node.get_closest_marker("vm").kwargs) as node:
         yield node

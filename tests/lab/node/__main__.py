@@ -6,11 +6,13 @@ import argparse
 import os
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 from tests.lab.node import debian
 from tests.lab.node.lab import Lab, LabError, Setup, missing
 from tests.lab.node.node import SSH, Node
+from tests.lab.zfs import debian as zfs_debian
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -27,6 +29,7 @@ def _parser() -> argparse.ArgumentParser:
     up.add_argument("--qemu", action="store_true", help="a virtual machine with PXE servers, not a container")
     up.add_argument("--blank", action="store_true", help="a virtual machine that is off and has an empty disk")
     up.add_argument("--grub", action="store_true", help="a virtual machine with GRUB, not systemd-boot")
+    up.add_argument("--zfs", action="store_true", help="a virtual machine with GRUB and a ZFS mirror; builds OpenZFS")
     inside = command("in", "run a command in the lab; plasmatui finds the lab's inventory there")
     inside.add_argument("words", metavar="COMMAND", nargs=argparse.REMAINDER)
     command("ssh", "run a command on the node").add_argument("words", metavar="COMMAND", nargs=argparse.REMAINDER)
@@ -36,14 +39,18 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _up(lab: Lab, *, qemu: bool, blank: bool, grub: bool) -> None:
+def _up(lab: Lab, *, qemu: bool, blank: bool, grub: bool, zfs: bool) -> None:
+    grub = grub or zfs
     qemu = qemu or blank or grub
     if reason := missing(qemu=qemu):
         raise LabError(reason)
     if lab.is_running():
         raise LabError(f"a lab already runs in {lab.directory}")
+    setup = Setup(qemu=qemu, blank=blank, installer=qemu, loader="grub" if grub else "systemd-boot", tied=False)
+    if zfs:
+        setup = replace(setup, zfs=True, debian=str(zfs_debian.build()))
     try:
-        lab.start(Setup(qemu=qemu, blank=blank, installer=qemu, loader="grub" if grub else "systemd-boot", tied=False))
+        lab.start(setup)
         if not blank:
             Node(lab).wait_until_healthy()
     except BaseException:
@@ -58,7 +65,7 @@ def main() -> None:
         return
     lab = Lab(given.directory)
     if given.command == "up":
-        _up(lab, qemu=given.qemu, blank=given.blank, grub=given.grub)
+        _up(lab, qemu=given.qemu, blank=given.blank, grub=given.grub, zfs=given.zfs)
     elif not lab.ready.exists():
         raise LabError(f"{lab.directory} is no lab's directory")
     elif given.command == "down":

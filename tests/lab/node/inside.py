@@ -19,6 +19,7 @@ from tests.lab.node.debian import HERE
 from tests.lab.node.disk import run
 from tests.lab.node.lab import LOADERS, PLASMATUI, Lab, Setup
 from tests.lab.node.machine import DEBIAN, Container, Machine, VirtualMachine
+from tests.lab.zfs import disks as zfs_disks
 
 BMC_PASSWORD = "lab-secret"
 MEMBERS = {f"node0{number}": f"http://192.0.2.1{number}" for number in (1, 2, 3)}
@@ -82,6 +83,10 @@ def write_files(lab: Lab, setup: Setup) -> None:
     for name in ("home", "secrets", "secrets/node01"):
         Path(name).mkdir(mode=0o700)
     inventory = (HERE / "inventory.yaml").read_text() + (BUILTIN if setup.builtin else PXE if setup.qemu else "")
+    if setup.zfs:
+        inventory = inventory.replace(
+            "/dev/disk/by-id/virtio-LAB1", ", ".join(map(zfs_disks.by_id, zfs_disks.SYSTEM_DISKS))
+        )
     lab.inventory.write_text(inventory.replace("@DIR@", str(lab.directory)))
     Path("bmc-password").touch(mode=0o600)
     Path("bmc-password").write_text(BMC_PASSWORD)
@@ -149,10 +154,12 @@ def main(directory: Path) -> None:
     daemons = [start_etcd("node02"), start_etcd("node03")]
     write_files(lab, setup)
     if not setup.blank:
-        disk.write_tree(mirror=setup.mirror)
+        disk.write_tree(mirror=setup.mirror or setup.zfs)
     if setup.qemu:
         disk.create_blank_disk()
-        if not setup.blank:
+        if setup.zfs:
+            zfs_disks.move_tree_to_disks()
+        elif not setup.blank:
             disk.move_tree_to_disk(encrypted=bool(setup.luks))
         daemons += [] if setup.builtin else start_pxe_servers(lab, setup)
     groups = [Path(group) for group in setup.cgroups]

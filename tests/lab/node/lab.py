@@ -65,6 +65,7 @@ class Setup:
         tpm: the virtual machine has a TPM, which is swtpm.
         watchdog: the virtual machine has a hardware watchdog, which a system may arm.
         mirror: GRUB is on two further disks. The first disk stands in for the array that has the root file system.
+        zfs: the system is on a ZFS mirror of two hot-swappable disks. It needs GRUB, and `tests.lab.zfs.debian`.
         tied: the lab ends with the process that started it, however that ends.
     """
 
@@ -78,6 +79,7 @@ class Setup:
     tpm: bool = False
     watchdog: bool = False
     mirror: bool = False
+    zfs: bool = False
     tied: bool = True
     debian: str = str(DEBIAN)
     cgroups: list[str] = field(
@@ -167,6 +169,10 @@ class Lab:
         nsenter = ["nsenter", f"--net={spaces}/net", f"--mount={spaces}/mnt", f"--pid={spaces}/pid_for_children"]
         return [*nsenter, "env", f"--chdir={self.directory}", *map(str, words)]
 
+    def outside_path(self, inside: Path) -> Path:
+        """Return the path under which this process finds a file of the running lab."""
+        return Path(f"/proc/{self._pid.read_text()}/root{inside}")
+
     def run(self, *words: str | Path, timeout: float = TIMEOUT) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             self.command(*words),
@@ -187,6 +193,7 @@ class Lab:
         usual |= {"network": "DHCP=ipv4"} if setup.qemu else {}
         usual |= {"networkUnit": provisioning_unit(load(self.inventory), "node01")} if setup.builtin else {}
         usual |= {"mirror": "1"} if setup.mirror else {}
+        usual |= {"zfs": "1"} if setup.zfs else {}
         usual |= luks.SETTINGS if setup.luks else {}
         file.write_text(json.dumps(usual | settings | {"version": str(number)}))
         return f"25.11.{number}"

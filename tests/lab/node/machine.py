@@ -20,6 +20,9 @@ DEBIAN, TREE, DISK = Path("/lab/debian"), Path("/lab/tree"), Path("/lab/disk.img
 OLD_DISK = DISK.with_name("old-disk.img")
 BOOT_DISKS = DISK.with_name("boot-a.img"), DISK.with_name("boot-b.img")
 """Those that exist boot in this order."""
+BAYS = DISK.with_name("bays")
+"""If it exists, the machine boots from the files in it, which are hot-swappable SCSI disks."""
+MONITOR = Path("/run/qemu-monitor")
 FIRMWARE, VARIABLES = Path("/usr/share/OVMF/OVMF_CODE_4M.fd"), Path("/usr/share/OVMF/OVMF_VARS_4M.fd")
 
 UUID = "5a17175a-c3c3-4e4e-4e4e-c3c35a17175a"
@@ -143,10 +146,32 @@ class Container:
             cgroups.remove(group)
 
 
+def tell_monitor(commands: str, path: Path = MONITOR) -> None:
+    with socket.socket(socket.AF_UNIX) as monitor:
+        monitor.settimeout(10)
+        monitor.connect(str(path))
+        monitor.sendall(f"{commands}\n".encode())
+        monitor.shutdown(socket.SHUT_WR)
+        while monitor.recv(4096):
+            pass
+
+
+def bay_options(serial: str) -> tuple[str, str]:
+    """Return QEMU's drive and device for a file of `BAYS`."""
+    drive = f"if=none,id=drive-{serial},format=raw,cache=unsafe,file={BAYS / serial}"
+    return drive, f"scsi-hd,id={serial},drive=drive-{serial},serial={serial}"
+
+
+def _bays() -> str:
+    options = "-device virtio-scsi-pci"
+    for index, image in enumerate(sorted(BAYS.iterdir()), 10):  # after the network, if that is in the boot order
+        drive, device = bay_options(image.name)
+        options += f" -drive {drive} -device {device},bootindex={index}"
+    return options
+
+
 class VirtualMachine:
     """QEMU without KVM. It ends at each reboot, so that the BMC's boot device counts for the next one."""
-
-    _MONITOR = "/run/qemu-monitor"
 
     def __init__(
         self,
@@ -190,6 +215,8 @@ class VirtualMachine:
             f"-device virtio-blk-pci,drive=boot{index},bootindex={index + 5 if network_first else index}"
             for index, image in enumerate(filter(Path.exists, BOOT_DISKS))
         )
+        if BAYS.exists():
+            boot_disks = _bays()
         if boot_disks and not network_first:
             disk = network = ""
         uefi = f"""
@@ -206,7 +233,7 @@ class VirtualMachine:
         return f"""
             qemu-system-x86_64 -accel tcg -machine q35,smm=off -m 1536 -uuid {UUID} -nodefaults -display none -no-reboot
             {"-serial file:other-port.log " * self._serial_port} -chardev stdio,id=line,signal=off -serial chardev:line
-            -monitor unix:{self._MONITOR},server=on,wait=off
+            -monitor unix:{MONITOR},server=on,wait=off
             {uefi if self._uefi else "-machine graphics=off"} -device virtio-rng-pci
             {old_disk} -drive if=none,id=disk,format=raw,cache=unsafe,file={DISK}
             -device virtio-blk-pci,drive=disk,serial=LAB1{disk} {boot_disks} {" ".join(cards)}
@@ -229,22 +256,13 @@ class VirtualMachine:
         """Pull the cables, long before the firmware gets to the cards. QEMU has no option for that."""
         while self._unplugged and process.poll() is None:
             with contextlib.suppress(OSError):
-                self._tell("\n".join(f"set_link net{index} off" for index in range(self._unplugged)))
+                tell_monitor("\n".join(f"set_link net{index} off" for index in range(self._unplugged)))
                 return
             time.sleep(0.02)
 
     def press_power_button(self, process: subprocess.Popen[bytes]) -> None:
         with contextlib.suppress(OSError):  # it has just started or ended
-            self._tell("system_powerdown")
-
-    def _tell(self, commands: str) -> None:
-        with socket.socket(socket.AF_UNIX) as monitor:
-            monitor.settimeout(10)
-            monitor.connect(self._MONITOR)
-            monitor.sendall(f"{commands}\n".encode())
-            monitor.shutdown(socket.SHUT_WR)
-            while monitor.recv(4096):
-                pass
+            tell_monitor("system_powerdown")
 
     def rebooted(self, exit_code: int, last_output: bytes) -> bool:
         return exit_code == 0 and b"Power down" not in last_output

@@ -10,6 +10,9 @@
         loader = "systemd-boot"; # or "grub"
         entryLimit = "100"; # its configurationLimit
         mirror = ""; # "1": GRUB is on two further disks, as /boot and /boot-1
+        zfs = ""; # "1": the layout `zfs` on two disks
+        dataPools = ""; # with it: further pools that each boot imports
+        dataMounts = ""; # and their lines of fstab
         initrdTag = "0"; # another one makes another initrd, which needs a reboot
         kernelParams = ""; # "root=/dev/vdb9" panics
         watchdogSec = ""; # systemd's RuntimeWatchdogSec; with it, the driver of QEMU's watchdog is loaded
@@ -58,12 +61,13 @@
         inPath = programsOf "default" ([ "etcd" ] ++ (if settings.loader == "grub" then [ "grub" ] else [ ]));
         realSwitch = if builtins.pathExists ./real-switch then ./real-switch else "";
         realSwitchSetup = ./real-switch.sh;
+        zfsSetup = ./zfs.sh;
         systemConf = builtins.toFile "system.conf" "[Manager]\n# ${more.version or settings.version}\n";
         special = if settings.specialisation == "" || more != { } then ""
           else toplevel host { version = "${settings.version}-${settings.specialisation}"; };
         args = [ ./toplevel.sh ];
       } // more);
-      installer = toplevel "nixos" (defaults // { installer = true; network = "DHCP=ipv4"; inPath = programsOf "netboot" [ ]; });
+      installer = toplevel "nixos" (defaults // { inherit (settings) zfs; installer = true; network = "DHCP=ipv4"; inPath = programsOf "netboot" [ ]; });
 
       disk = "/dev/disk/by-id/virtio-LAB1";
       mount = "mount ${disk}-part2 /mnt; mkdir -p /mnt/boot; mount -o umask=0077 ${disk}-part1 /mnt/boot";

@@ -18,6 +18,7 @@ else
     done | sort -u | xargs ln -s -t sw/bin
     set +f
 fi
+[ -z "$zfs" ] || ln -s /usr/sbin/zdb /usr/sbin/zfs /usr/sbin/zpool sw/bin/
 [ -z "$special" ] || { mkdir specialisation && ln -s "$special" "specialisation/$specialisation"; }
 ln -s /usr/lib/modules kernel-modules
 echo "25.11.$version" >nixos-version
@@ -94,6 +95,7 @@ ln -s "$initrd/initrd" initrd
 echo "${bootDevice:-/dev/vda1} /boot vfat umask=0077 0 0" >etc/fstab
 # 90 seconds are systemd's default, which the lab lengthens. A boot counts as finished only after this wait.
 [ -z "$mirror" ] || printf 'LABEL=%s /%s vfat umask=0077,nofail,x-systemd.device-timeout=90 0 0\n' BOOT boot BOOT-1 boot-1 >etc/fstab
+[ -z "$zfs" ] || . "$zfsSetup"
 [ -z "$appHealthy" ] || echo ok >www/health
 if [ -n "$watchdogSec" ]; then
     lines '[Manager]' "RuntimeWatchdogSec=$watchdogSec" >etc/systemd/watchdog.conf

@@ -1,0 +1,1 @@
+"""Real OpenZFS for the lab's virtual machines."""
