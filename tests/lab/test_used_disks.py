@@ -4,7 +4,7 @@ It runs on request, as root, with nix 2.18 or newer. Its first run builds a Debi
 
     PLASMATUI_LAB_DISKS=1 PLASMATUI_NIXPKGS=~/nixpkgs PLASMATUI_DISKO=~/disko pytest tests/lab/test_used_disks.py
 
-Debian's kernel has no ZFS. zfs-fuse makes the old pools, and the layout `zfs` meets only the guard. Each test leaves
+zfs-fuse makes the old pools, and the layout `zfs` meets only the guard: test_zfs_install.py has more. Each test leaves
 what lsblk and pvs printed in rows.jsonl of its directory; tests/unit/nix/captures/used-disks.jsonl is made of these.
 """
 
@@ -59,18 +59,24 @@ async def prepare(guest, script):
     await guest.shell(f"{TOOLS}\nblank; {script}; sync; udevadm trigger -s block; udevadm settle")
 
 
-async def install(guest, layout, script):
-    """Do what an order does, and check that the other disk is as before and that all file systems are new."""
+async def install_layout(guest, layout, script):
+    """Do what an installation does, and check that the other disk is as before."""
     before = guest.checksum("B")
     try:
         there = await read_disks("node01", guest.host)
         check_other_disks("node01", layout, there)
         await clear_disks(guest.host, layout, there)
         await guest.shell(script)
-        found = await guest.shell("findmnt -Rrno FSTYPE /mnt; find /mnt -type f; sync")
-        assert sorted(found.split()) == sorted(part.format for part in layout.walk() if part.format)
+        await guest.shell("sync")
     finally:
         assert guest.checksum("B") == before
+
+
+async def install(guest, layout, script):
+    """Install, and check that all file systems are new."""
+    await install_layout(guest, layout, script)
+    found = await guest.shell("findmnt -Rrno FSTYPE /mnt; find /mnt -type f")
+    assert sorted(found.split()) == sorted(part.format for part in layout.walk() if part.format)
 
 
 async def record(guest, case):

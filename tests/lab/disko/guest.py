@@ -17,6 +17,7 @@ from plasmatui.inventory.inventory import Ssh
 from plasmatui.nix.disks.layout import APPLY, Layout
 from plasmatui.remote.host import Host
 from tests.lab.node.debian import build, cached
+from tests.lab.zfs import debian as zfs_debian
 from tests.support import images
 from tests.unit.remote.opensshd import free_port
 from tests.unit.remote.rig import Rig
@@ -26,12 +27,15 @@ DEBIAN = cached("disko", [RECIPE])
 LAYOUTS = Path(__file__).parents[3] / "plasmatui/flake/templates/disko"
 SIZE = 40 << 30
 ARGUMENTS = "console=ttyS0 quiet panic=-1 no_timer_check cryptomgr.notests mitigations=off norandmaps"
+INSTALLER_HOST_ID = "8425e349"
+"""That of every NixOS installer (nixos/modules/profiles/base.nix)."""
 INIT = """\
 #!/bin/sh
 export PATH=/usr/sbin:/usr/bin
 mount -t proc proc /proc; mount -t sysfs sys /sys; mount -t devtmpfs dev /dev; mount -t tmpfs run /run
 ln -s /proc/self/fd /dev/fd; mkdir /run/sshd /run/lock; chmod 600 /host_key; hostname nixos
 modprobe -a virtio_pci virtio_blk virtio_net dm_mod raid1 btrfs fuse
+[ ! -e /usr/sbin/zed ] || modprobe zfs
 echo 0 >/proc/sys/dev/raid/speed_limit_min; echo 1 >/proc/sys/dev/raid/speed_limit_max
 ip link set eth0 up; ip address add 10.0.2.15/24 dev eth0
 /usr/lib/systemd/systemd-udevd -d; udevadm trigger -s block -c add; udevadm settle
@@ -39,6 +43,11 @@ ip link set eth0 up; ip address add 10.0.2.15/24 dev eth0
 until [ -s /run/sshd.pid ]; do sleep 1; done # sshd forks before it listens
 echo guest is up; while :; do sleep 3600; done
 """
+
+
+def host_id_file(host_id: str) -> bytes:
+    """Return /etc/hostid for a `networking.hostId`."""
+    return int(host_id, 16).to_bytes(4, "little")
 
 
 def evaluate(module: str) -> tuple[Layout, str]:
@@ -82,8 +91,12 @@ class Guest:
 
 
 @contextlib.asynccontextmanager
-async def boot(directory: Path, serials: str, *, from_disk: bool = False, board: int = 1, more=()):
-    """Each letter is a disk, /dev/disk/by-id/virtio-LETTER. A disk that is in the directory already is used again."""
+async def boot(directory: Path, serials: str, *, from_disk: bool = False, board: int = 1, zfs: bool = False, more=()):
+    """Each letter is a disk, /dev/disk/by-id/virtio-LETTER. A disk that is in the directory already is used again.
+
+    Args:
+        zfs: the installer has real OpenZFS in place of zfs-fuse.
+    """
     build(DEBIAN, RECIPE)
     for path in (directory / "host_key", directory / "key"):
         if not path.exists():
@@ -93,13 +106,18 @@ async def boot(directory: Path, serials: str, *, from_disk: bool = False, board:
     disko = Path(os.environ["PLASMATUI_DISKO"])
     files = {path.name: path.read_bytes() for path in (disko / "disk-deactivate").iterdir()}
     files |= {"host_key": host_key.export_private_key(), "authorized_keys": user_key.export_public_key()}
-    ours = images.cpio(files | {"init": INIT.encode()}, 0o755)
+    kernel, added = DEBIAN / "bzImage", b""
+    if zfs:
+        with_zfs = zfs_debian.build()
+        kernel, added = with_zfs / "bzImage", (with_zfs / "zfs.cpio").read_bytes()
+        files |= {"vmlinuz.real": kernel.read_bytes(), "etc/hostid": host_id_file(INSTALLER_HOST_ID)}
+    added += images.cpio(files | {"init": INIT.encode()}, 0o755)
     port = free_port()
     argv = ["qemu-system-x86_64", "-m", "2048", "-nodefaults", "-display", "none", "-no-reboot"]
     argv += ["-chardev", "socket,id=line,path=line,server=on,wait=off,logfile=console", "-serial", "chardev:line"]
     if not from_disk:
-        (directory / "initrd").write_bytes((DEBIAN / "initrd").read_bytes() + ours)
-        argv += ["-kernel", DEBIAN / "bzImage", "-initrd", "initrd", "-append", ARGUMENTS]
+        (directory / "initrd").write_bytes((DEBIAN / "initrd").read_bytes() + added)
+        argv += ["-kernel", kernel, "-initrd", "initrd", "-append", ARGUMENTS]
     argv += ["-nic", f"user,model=virtio,mac=52:54:00:00:00:0{board},restrict=on,hostfwd=tcp:127.0.0.1:{port}-:22"]
     argv += ["-uuid", f"6f1c2a34-0000-4000-8000-00000000000{board}", *more]
     for serial in serials:

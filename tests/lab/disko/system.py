@@ -6,7 +6,7 @@ import re
 import shlex
 from pathlib import Path
 
-from tests.lab.disko.guest import ARGUMENTS
+from tests.lab.disko.guest import ARGUMENTS, host_id_file
 
 PROFILE = "/nix/var/nix/profiles/system"
 READ = """let
@@ -20,11 +20,15 @@ READ = """let
 in {
   fstab = c.environment.etc.fstab.text;
   root = c.fileSystems."/".device;
+  rootType = c.fileSystems."/".fsType;
   networks = builtins.mapAttrs (_: unit: unit.text) c.systemd.network.units;
   service = c.systemd.units."new-card.service".text or "";
   script = c.systemd.services.new-card.script or "";
   grub = c.system.build.installBootLoader.text;
   users = c.system.activationScripts.users.text;
+  hostId = c.networking.hostId;
+  importUnit = c.boot.initrd.systemd.units."zfs-import-rpool.service".text or "";
+  importScript = c.boot.initrd.systemd.services.zfs-import-rpool.script or "";
   before = map (name: c.system.activationScripts.${name}) c.system.activationScripts.users.deps;
 }"""
 
@@ -49,6 +53,22 @@ def on_debian(text):
     return re.sub(r"/nix/store/\w{32}-[\w.+-]+", "/usr", text).replace("/run/current-system/sw", "/usr")
 
 
+async def add_zfs_to_initrd(guest, found):
+    """Give the initrd of install.sh ZFS, the node's host id, and NixOS's own unit that imports the pool."""
+    tree, units = "/tmp/zfs-initrd", "etc/systemd/system"
+    unit = re.sub(r"(?m)^ExecStart=.*", "ExecStart=bash -e /import-rpool", found["importUnit"])
+    files = {f"{units}/zfs-import-rpool.service": on_debian(unit), "import-rpool": on_debian(found["importScript"])}
+    await put(guest, {f"{tree}/{path}": text for path, text in files.items()})
+    host_id = "".join(f"\\x{byte:02x}" for byte in host_id_file(found["hostId"]))
+    await guest.shell(f"""set -e; cd {tree}
+        printf '{host_id}' | tee etc/hostid >/mnt/etc/hostid
+        mkdir {units}/sysroot.mount.requires; ln -s ../zfs-import-rpool.service {units}/sysroot.mount.requires/
+        programs=$(echo /usr/sbin/{{zfs,zpool,mount.zfs}} /usr/bin/{{awk,bash,cat,seq,sleep}})
+        needed=$(ldd $programs | grep -o '/[^ ]* (' | tr -d '('; modprobe -D zfs | grep -o '/[^ ]*')
+        printf '%s\\n' $programs $needed | sed 's|^/lib|/usr/lib|' | sort -u | xargs cp -L --parents -t .
+        find . | cpio -o -H newc --quiet >>/mnt/nix/store/initrd""")
+
+
 def inlined(script):
     return re.findall(r"(?s)<<<(.*?)>>>", on_debian(script))
 
@@ -66,7 +86,7 @@ async def add_generation(guest, found, number, root=""):
         "users.json": inlined(found["users"])[0],
         "users.pl": source("nixos/modules/config/update-users-groups.pl"),
         "grub.pl": source("nixos/modules/system/boot/loader/grub/install-grub.pl"),
-        "kernel-params": f"{ARGUMENTS} root={found['root']} rw",
+        "kernel-params": f"{ARGUMENTS} root={found['root']} rootfstype={found['rootType']} rw",
         "nixos-version": "lab",
         "init": "#!/bin/sh\nexec /usr/lib/systemd/systemd",
         "activate": f"""#!/bin/bash -e
@@ -79,5 +99,5 @@ async def add_generation(guest, found, number, root=""):
     }
     await put(guest, {f"{root}{top}/{path}": text for path, text in files.items()})
     await guest.shell(f"""set -e; cd {root}{top}
-        ln {root}/vmlinuz.real kernel; ln -s ../initrd initrd; ln -s /usr sw
+        cp {root}/vmlinuz.real kernel; ln -s ../initrd initrd; ln -s /usr sw
         ln -s {top} {root}{PROFILE}-{number}-link; ln -sfn system-{number}-link {root}{PROFILE}""")
