@@ -4,6 +4,9 @@ from enum import StrEnum
 
 import msgspec
 
+SOFT_LOCK_UP = b"BUG: soft lockup"
+"""As kernel/watchdog.c reports it. It is no signal of a boot, since it also strikes a node that was found running."""
+
 
 class LastScreen(StrEnum):
     """What a person has done, as far as the last output of the console shows it."""
@@ -47,3 +50,9 @@ class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
     passphrase: Passphrase | None = None
     is_locked_up: bool = False
     last_line: str = ""
+
+    @property
+    def reports_lock_up(self) -> bool:
+        """Whether a lock-up explains the silence. Unlike `is_locked_up`, this holds while an operation changes the
+        node, and after a single report. So it may choose words, but never justifies a reset."""
+        return self.is_locked_up or (not self.answers and SOFT_LOCK_UP in self.last_line.encode(errors="replace"))

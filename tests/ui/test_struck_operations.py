@@ -38,7 +38,7 @@ CASES = (
     ("reboot", "network", "ssh-refused", SILENT, "login-lost"),
     ("update", "heat", "ssh-refused", OVERHEATED, "power-lost"),
     ("update", "ac-loss", "ssh-refused", AC_LOST, None),
-    ("update", "panic", "ssh-refused", "soft lockup", None),
+    ("update", "panic", "ssh-refused", "kernel locked up. Rolled back", None),
     ("update", "network", "ssh-refused", SILENT, "login-lost"),
     ("provision", "heat", "install-copy-failed", OVERHEATED, None),
     ("provision", "ac-loss", "install-copy-failed", AC_LOST, None),
@@ -132,7 +132,8 @@ async def test_node_has_one_explanation(aftermath, cockpit, monkeypatch, operati
     assert re.search(cause, pane), pane
     assert pane.lower().count(f"{operation} 1 failed") == 1, pane
     assert pane.lower().count("rolled back") == (operation == "update" and alert is None), pane
-    assert not (alert and GUESSES.search(pane)), pane
+    assert alert is None or not GUESSES.search(pane), pane
+    assert not re.search("signing keys|its services are running", pane + aftermath.command)
 
     sent = [each.id for each in aftermath.alerts if each.id != "operation 1 held"]
     assert sorted(sent) == sorted(("operation 1 failed", *(alert or "").split()))

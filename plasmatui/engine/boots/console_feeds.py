@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Protocol
 
 from plasmatui.engine.boots.boots import BootWatch
+from plasmatui.model.life_signs import SOFT_LOCK_UP
 from plasmatui.watch.console.screen import SerialScreen, single_lines
 from plasmatui.watch.lines.store import LineStore
 from plasmatui.watch.sources.base import LogLine
@@ -18,9 +19,6 @@ if TYPE_CHECKING:
     from plasmatui.engine.boots.line_reader import LineReader, Piece
 
 log = logging.getLogger(__name__)
-
-SOFT_LOCK_UP = b"BUG: soft lockup"
-"""As kernel/watchdog.c reports it. It is no signal of a boot, since it also strikes a node that was found running."""
 
 CONSOLE = "console "
 """Prefix of a source name that is a node's console."""

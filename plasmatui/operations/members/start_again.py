@@ -65,7 +65,7 @@ async def _back(work: NodeWork) -> str:
     if work.machine_faults and not work.history.stopped():  # nothing runs on it, and `undrain` cannot help yet
         return ""
     stopped = work.history.stopped()
-    text = "its services are running"
+    text = "none of its services was stopped"
     if stopped:
         with work.uncancelled():
             try:

@@ -31,15 +31,19 @@ class MachineFault:
 async def find_machine_fault(node: str, site: Site, since: float) -> MachineFault | None:
     """Return the fault that has stopped a machine after `since` (Unix seconds), or None without direct evidence."""
     await _ask_bmc(node, site, since)
-    state = site.state(node)
     if _has_gone_off(node, site, since):
-        why_off = state.why_off or WhyOff()
+        why_off = site.state(node).why_off or WhyOff()
         checks = " ".join(check for reason, check in BEFORE_POWER_ON.items() if reason in why_off.reasons)
         return MachineFault(POWER_LOST, f"{node} went off. {why_off.sentence()}", bmc_lines(why_off), checks)
-    if state.signs.is_locked_up:
-        evidence = (f"console: {state.signs.last_line}",) if state.signs.last_line else ()
-        return MachineFault(NODE_DOWN, f"{node}: the kernel locked up", evidence)
-    return None
+    return find_lock_up(node, site)
+
+
+def find_lock_up(node: str, site: Site) -> MachineFault | None:
+    signs = site.state(node).signs
+    if not signs.reports_lock_up:
+        return None
+    evidence = (f"console: {signs.last_line}",) if signs.last_line else ()
+    return MachineFault(NODE_DOWN, f"{node}: the kernel locked up", evidence)
 
 
 async def _ask_bmc(node: str, site: Site, since: float) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 from functools import partial
+from typing import NamedTuple
 
 import msgspec
 
@@ -14,6 +15,7 @@ from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.facts import SystemFacts
+from plasmatui.model.failed import may_have_lost_machine
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect
 from plasmatui.model.system import Mark
@@ -37,6 +39,7 @@ from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import TO_NETWORK, System
 from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS, wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
+from plasmatui.operations.runner.lost_machine import MachineFault, find_lock_up
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -101,6 +104,13 @@ class Reason(msgspec.Struct, frozen=True):
 
     def __str__(self) -> str:
         return self.message
+
+
+class _Found(NamedTuple):
+    """What was wrong with a node that had to be booted through its BMC."""
+
+    was_off: bool = False
+    lock_up: MachineFault | None = None
 
 
 def back_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
@@ -193,9 +203,10 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
     work.update(message="")
     try:
         if not work.history.was_begun("reboot-back"):
-            was_off = await _reach(work, change)
+            found = await _reach(work, change)
+            reason = _unless_locked_up(work, reason, found.lock_up)
             reason = await _with_hindsight(work, change, reason)
-            reason = await _unless_power_was_cut(work, reason, was_off=was_off)
+            reason = await _unless_power_was_cut(work, reason, was_off=found.was_off)
         await work.act("go-back", lambda: _restore(work, change, reason), restores=True)
         if boot := await work.remember("check-back", lambda: _boot_to_end(work, change), str):
             await work.act("reboot-back", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot), restores=True)
@@ -325,9 +336,20 @@ async def _unless_power_was_cut(work: NodeWork, reason: Reason, *, was_off: bool
     return cut
 
 
-async def _reach(work: NodeWork, change: Change) -> bool:
+def _unless_locked_up(work: NodeWork, reason: Reason, lock_up: MachineFault | None) -> Reason:
+    """Name a lock-up in place of the silence that it has caused. A health gate fails before monitoring shows it."""
+    if lock_up is None or not may_have_lost_machine(reason.id):
+        return reason
+    reason = msgspec.structs.replace(reason, message=lock_up.message)
+    work.keep("check-why", reason, message=reason.message)
+    work.machine_faults[reason.id] = lock_up.finding
+    work.update(remedy="")
+    return reason
+
+
+async def _reach(work: NodeWork, change: Change) -> _Found:
     """Wait until the node answers, and boot it by its BMC if it does not. While its rollback timer is armed, it gets
-    time to come back without help; a boot that was waited for in vain has had its time. Return whether it was off."""
+    time to come back without help; a boot that was waited for in vain has had its time."""
     if work.history.was_begun("power-cycle") or _has_failed(work, "wait-system"):
         patience = 0.0
         # A system that came up and then crashed has begun another boot, for which nobody has waited.
@@ -336,8 +358,8 @@ async def _reach(work: NodeWork, change: Change) -> bool:
         patience, silent = PATIENCE if work.history.begun("disarm") else silence(change.method), SILENCE
     signs = await work.look("read-answers", lambda: wait_for_life(work, patience, silent))
     if signs.life is Life.ANSWERS:
-        return False
-    was_off = work.site.state(work.node).power.value is Power.OFF
+        return _Found()
+    found = _Found(work.site.state(work.node).power.value is Power.OFF, find_lock_up(work.node, work.site))
     require_restartable(work, signs)
     if not work.is_planned("power-cycle"):
         raise NodeFailedError("no-bmc", "it is not responding, and had no BMC when the operation started")
@@ -350,7 +372,7 @@ async def _reach(work: NodeWork, change: Change) -> bool:
     await work.look(
         "wait-back", lambda: wait_for_boot(work, System(other_than=before, toplevel=change.old.default), "power-cycle")
     )
-    return was_off
+    return found
 
 
 async def _cycled(work: NodeWork) -> bool:

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.judgement import judge
+from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.node import PowerState
 from plasmatui.model.words import Power
 from plasmatui.report.failure_cause import aftermaths
@@ -75,3 +76,18 @@ def test_alert_of_an_operation_has_a_step_unless_its_message_also_reports_the_fa
     text = "\n".join(problem_lines(faults, END, situation))
     assert (text.count("PROBLEM n1: operation 7 failed"), text.count("Next:")) == (1, 1)
     assert ("For the cause, see power-lost" in text) is has_fault
+
+
+LOCK_UP = "[ 1221.624220] watchdog: BUG: soft lockup - CPU#2 stuck for 1104s! [kworker/2:1:88]"
+
+
+@pytest.mark.parametrize(
+    ("signs", "is_named"),
+    [
+        (LifeSigns(console_moves=True, last_line=LOCK_UP), True),
+        (LifeSigns(console_moves=True, last_line=LOCK_UP, answers=True), False),  # overloaded
+        (LifeSigns(console_moves=True, last_line="Copying data : [ 42.0 %]"), False),
+    ],
+)
+def test_lock_up_is_named_only_if_nothing_answers(signs, is_named):
+    assert signs.reports_lock_up is is_named
