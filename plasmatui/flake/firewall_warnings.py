@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Address, IPv4Network, ip_address
 from typing import Final
 
@@ -115,7 +116,7 @@ def _addresses_of(inventory: Inventory, node: str) -> list[IpAddress]:
 def offline_lockout_warnings(firewall: Firewall, nodes: Collection[str]) -> list[str]:
     """Same as `lockout_warnings`, from this host's routes alone. They do not show where a jump host connects from.
 
-    It may run `ssh -G` and wait for it, so it cannot be called in an event loop.
+    It may run `ssh -G`, and blocks until that has answered.
     """
     recorded = firewall.hosts_to_record()
     blocked = {
@@ -125,7 +126,8 @@ def offline_lockout_warnings(firewall: Firewall, nodes: Collection[str]) -> list
     }
     if not blocked:
         return []
-    behind_jump = asyncio.run(_behind_jump_hosts(firewall.inventory, blocked))
+    with ThreadPoolExecutor(1) as thread:  # the caller's thread may already run an event loop
+        behind_jump = thread.submit(asyncio.run, _behind_jump_hosts(firewall.inventory, blocked)).result()
     sources = {node: source for node, source in blocked.items() if node not in behind_jump}
     return lockout_warnings(firewall, sources, guessed=True)
 
