@@ -9,7 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from plasmatui.engine.health.part_faults import NodeParts
+from plasmatui.engine.health.storage import FIRST_QUESTIONS, Circumstances, read_storage
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.remote.apart import ask_apart
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.disko import guest as disko
@@ -117,3 +120,25 @@ async def test_generated_system_boots_from_its_pool_and_again_after_a_rescue(tmp
         await type_lines(guest, on_node(RESCUE, "zfs"))
     async with boot(tmp_path, "AB", from_disk=True) as guest:
         assert await guest.shell("cat /data /var/data; zpool list -H -o health") == "precious\nprecious\nONLINE\n"
+
+
+async def test_500_datasets_are_read_in_time_and_their_full_pool_is_one_fault(tmp_path):
+    """An emulated processor needs about 20 minutes to create and mount them."""
+
+    async def read(guest):
+        first = await ask_apart(guest.host, FIRST_QUESTIONS)
+        storage = await read_storage(guest.host, first, Circumstances(NodeParts(), "boot", {}, (), None, True))
+        assert [reading.problem for reading in storage.readings if reading.problem] == []
+        assert storage.skipped > 200
+        return [fault.text for reading in storage.readings for fault in reading.faults]
+
+    chain = "/".join("abcdefghijklmnopqrs")  # one call creates them all
+    async with boot(tmp_path, "A", zfs=True) as guest:
+        create = f"""set -e; zpool create -m none tank /dev/vda
+            seq 25 | xargs -P 25 -I N zfs create -p tank/N/{chain}
+            zfs set mountpoint=/tank tank; zfs mount -a; test $(grep -c ' /tank/' /proc/mounts) = 500"""
+        await guest.shell(create, limit=2400)
+        assert await read(guest) == []
+        await guest.shell("zfs create -o refreservation=$(($(zfs get -Hpo value avail tank) * 99 / 100)) tank/reserved")
+        (fault,) = await read(guest)
+        assert fault.startswith("the pool tank is full")

@@ -73,8 +73,8 @@ class Guest:
     host: Host
     directory: Path
 
-    async def shell(self, script: str) -> str:
-        ran = await self.host.run(("bash", "-c", script), limit=900)
+    async def shell(self, script: str, limit: float = 900) -> str:
+        ran = await self.host.run(("bash", "-c", script), limit=limit)
         assert ran.status == 0, ran.err.decode()[-3000:]
         return ran.out.decode()
 
