@@ -87,12 +87,16 @@ def setting(name: str, value: str) -> str:
 def nix_options(options: tuple[str, ...]) -> tuple[str, ...]:
     """Return further arguments of nix, and remember the values of those with secret names as private."""
     for name, value in itertools.pairwise(options):
-        is_name = re.fullmatch(r"[\w.-]+", name)
-        if is_name and (SECRET_NAME.search(name) or name.endswith(_NIX_ENVIRONMENT)) and not value.startswith("--"):
+        if is_secret_option(name) and not value.startswith("--"):
             quote(f"{name} ", shlex.quote(value))
             quote(f"{name} ", value)
             quote("", value)  # nix and nixos-anywhere repeat it in their own ways
     return options
+
+
+def is_secret_option(word: str) -> bool:
+    """Whether this argument of nix names a setting whose value may be secret."""
+    return bool(re.fullmatch(r"[\w.-]+", word) and (SECRET_NAME.search(word) or word.endswith(_NIX_ENVIRONMENT)))
 
 
 def quote(before: str, text: str) -> str:

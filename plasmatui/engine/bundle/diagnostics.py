@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
@@ -25,6 +26,9 @@ BMC_TIMEOUT: Final = 10.0
 """Seconds for which a bundle waits for the BMCs, which may be the very thing that is broken."""
 
 _DEVICE_ID: Final = traced.ipmi("", 0x06, 0x01, b"").request
+
+_OUR_NIX: Final = re.compile(r"(?:\S*/)?nix --extra-experimental-features 'nix-command flakes' (?:build|copy|eval) ")
+"""How stored traces begin our own calls of nix. None of them runs a program of the user."""
 
 Query = Callable[[str, str], Awaitable[wire.NodeAnswer]]
 
@@ -76,7 +80,10 @@ def with_stored(
 def _without_unknown_arguments(exchange: Exchange, known_since: float) -> Exchange:
     if exchange.end >= known_since or exchange.protocol not in ("local", "ssh") or exchange.request.startswith("("):
         return exchange
-    return replace(exchange, request=private.without_arguments(exchange.request), errors="")
+    # A failed build is worth nothing without nix's errors, but those may repeat a secret option.
+    is_harmless = _OUR_NIX.match(exchange.request) and not any(map(private.is_secret_option, exchange.request.split()))
+    errors = exchange.errors if is_harmless else ""
+    return replace(exchange, request=private.without_arguments(exchange.request), errors=errors)
 
 
 async def _describe_bmc(node: str, keeper: TraceKeeper, query: Query) -> dict[str, str]:

@@ -7,12 +7,14 @@ import msgspec
 import pytest
 
 from plasmatui.base import masking
+from plasmatui.engine.bundle.diagnostics import _without_unknown_arguments
 from plasmatui.engine.bundle.own_output import OUTPUT_WITHHELD, without_arguments, without_own_lines
 from plasmatui.engine.bundle.public_fields import public_json, unlisted_fields
 from plasmatui.engine.trace import quotations
 from plasmatui.engine.trace.keeper import TraceKeeper
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
+from plasmatui.model.exchange import Exchange
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RebootOrder, StepRecord, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, StepResult
@@ -110,6 +112,23 @@ async def test_forgetting_quotations_moves_the_time_since_which_they_are_known(t
 def test_record_of_an_older_version_keeps_only_its_programs():
     _, row = operation(step("plug", 1, 2))
     assert without_arguments(row).steps[0].command == "plug (withheld)"
+
+
+NIX = "/bin/nix --extra-experimental-features 'nix-command flakes'"
+
+
+@pytest.mark.parametrize(
+    ("command", "errors"),
+    [
+        (f"{NIX} build --json .#n1", "error: why"),
+        (f"{NIX} build --option access-tokens example.org=hunter2 .#n1", ""),
+        (f"{NIX} run .#plug hunter2", ""),
+        (shlex.join(PLUG), ""),
+    ],
+)
+def test_trace_of_an_older_version_keeps_only_the_errors_of_our_own_builds(command, errors):
+    shown = _without_unknown_arguments(Exchange(1.0, 2.0, "n1", "local", command, errors="error: why"), known_since=3.0)
+    assert (shown.request, shown.errors) == (f"{command.split()[0]} (withheld)", errors)
 
 
 def test_text_field_that_nobody_has_listed_is_left_out():
