@@ -165,7 +165,8 @@ def test_a_cancel_brings_what_was_begun_to_its_end(rack: Site, operator: Operato
     record = operator.ended(number)
     assert record.state is CANCELLED, told(record)
     begun, waiting = node_of(record, "node04"), node_of(record, "node05")
-    assert (begun.state, begun.message) == (DONE, "reboot to use its kernel"), told(record)
+    assert begun.state is DONE, told(record)
+    assert begun.message.endswith("reboot to use its kernel")  # after other tests on this rack, it is a downgrade too
     assert waiting.state is CANCELLED
     system = system_of(rack, "node04")
     assert system.current is not None
