@@ -158,15 +158,14 @@ def test_a_build_that_fails_leaves_every_node_alone(rack: Site, operator: Operat
 
 
 def test_a_cancel_brings_what_was_begun_to_its_end(rack: Site, operator: Operator) -> None:
-    version = release(rack, 7, "6.12.92")
+    version = release(rack, 15, "6.12.92")
     number = operator.start(UpdateOrder(reboot=RebootRule.NEVER, settle=60, soak=1, confirm=1200), "node04", "node05")
     operator.wait(number, "the activation", partial(has_begun, "test"))
     operator.ask(wire.CancelOperation(number))
     record = operator.ended(number)
     assert record.state is CANCELLED, told(record)
     begun, waiting = node_of(record, "node04"), node_of(record, "node05")
-    assert begun.state is DONE, told(record)
-    assert begun.message.endswith("reboot to use its kernel")  # after other tests on this rack, it is a downgrade too
+    assert (begun.state, begun.message) == (DONE, "reboot to use its kernel"), told(record)
     assert waiting.state is CANCELLED
     system = system_of(rack, "node04")
     assert system.current is not None
@@ -176,7 +175,7 @@ def test_a_cancel_brings_what_was_begun_to_its_end(rack: Site, operator: Operato
 
 def test_a_voter_keeps_its_new_system_when_the_guard_refuses_the_reboot(rack: Site, operator: Operator) -> None:
     """What may pass by itself is waited for; what is out on purpose is not."""
-    version = release(rack, 8, "6.12.93")
+    version = release(rack, 16, "6.12.93")
     number = operator.start(UpdateOrder(settle=60, soak=1, confirm=1200), "node01")
     operator.wait(number, "the step before the reboot", partial(has_begun, "boot-once"))
     rack.rack.fault("node02", "raft-lagging")
