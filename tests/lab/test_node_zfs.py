@@ -101,6 +101,7 @@ def test_suspended_pool_is_lost_storage_until_its_disk_is_back_and_it_is_cleared
         assert "Two clean scrubs" in site.wait_for_step("mirror-degraded", POOL)["text"]
         site.type_lines([pool_command("Permanent errors")] * 2, POOL="vault")
     site.wait_for_faults()
+    assert site.operate("reboot") == 0
     site.assert_has_its_data()
 
 
@@ -118,6 +119,8 @@ def test_pool_that_a_snapshot_fills_is_one_fault_until_the_snapshot_is_destroyed
     assert "tank/data@monday" in site.node.ssh(listing)
     site.type_lines([destroy], DATASET="tank/data", SNAPSHOT="monday")
     site.wait_for_faults()
+    assert site.operate("reboot") == 0
+    site.assert_has_its_data()
     site.node.ssh("zfs destroy tank/reserved")
 
 
