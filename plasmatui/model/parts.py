@@ -4,6 +4,9 @@ from enum import StrEnum
 
 import msgspec
 
+ZFS = "zfs"
+"""The `Reading.source` of pools and their disks."""
+
 
 class Verdict(StrEnum):
     """What a fault means for its node, the worst first."""

@@ -25,7 +25,7 @@ from plasmatui.model.health import (
 )
 from plasmatui.model.judgement import FRESH, Fault, boot_fault, judge
 from plasmatui.model.node import Finding, NodeState
-from plasmatui.model.parts import ArrayRole, ArrayState, Defect, Part, PartKind, Verdict
+from plasmatui.model.parts import ZFS, ArrayRole, ArrayState, Defect, Part, PartKind, Verdict
 from plasmatui.model.repairs import TREATMENTS
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import Severity
@@ -242,6 +242,8 @@ def headlines(glyph: Glyphs, state: NodeState, faults: Sequence[Fault], now: flo
 
 def _kind_of(part: Part) -> str:
     kind = part.kind.replace("-", " ")
+    if part.kind is PartKind.ARRAY and part.source == ZFS:  # also one that is not imported, and so has no state
+        return "pool"
     if part.array is None or part.kind is PartKind.DISK:
         return kind
     is_pool = part.array.role is ArrayRole.ZFS_POOL or part.array.state is ArrayState.FULL

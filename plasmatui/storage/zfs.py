@@ -15,13 +15,11 @@ from msgspec.structs import replace
 
 from plasmatui.model.command import Completed
 from plasmatui.model.health import MIRROR_DEGRADED, STORAGE_MISSING
-from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
+from plasmatui.model.parts import ZFS, ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
 from plasmatui.nix.mirrors import NOT_INSTALLED, STOPPED_LEVEL, DiskNames, disk_fault
 from plasmatui.remote.apart import output_of, why_failed
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
-
-ZFS: Final = "zfs"
 
 STATUS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-xP")
 POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "list", "-H", "-o", "name,readonly")

@@ -11,12 +11,11 @@ from msgspec.structs import replace
 from plasmatui.checks.filesystems import FILE_SYSTEMS
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.health import DISK_FULL, STORAGE_MISSING, STORAGE_NOT_MOUNTED
-from plasmatui.model.parts import Defect, Part, PartFault, PartKind, Reading
+from plasmatui.model.parts import ZFS, Defect, Part, PartFault, PartKind, Reading
 from plasmatui.nix.mirrors import MD, DiskNames
 from plasmatui.storage.expected import Holdings, expected_storage, kept_mounts
 from plasmatui.storage.fstab import FstabEntry
 from plasmatui.storage.presence import Presence
-from plasmatui.storage.zfs import ZFS
 from plasmatui.text import clean_line
 
 

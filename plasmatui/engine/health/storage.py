@@ -16,7 +16,7 @@ from plasmatui.engine.health.missing import Comparison
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.command import Completed
 from plasmatui.model.health import DISK_FULL, DiskUsage
-from plasmatui.model.parts import Reading
+from plasmatui.model.parts import ZFS, Reading
 from plasmatui.nix import mirrors
 from plasmatui.nix.mirrors import NOT_INSTALLED
 from plasmatui.remote.apart import ask_apart, output_of, why_failed
@@ -177,15 +177,15 @@ def _md(done: Completed | None, names: mirrors.DiskNames, mounts: filesystems.Mo
 
 def _zfs(done: Completed | None, names: mirrors.DiskNames, mounts: filesystems.Mounts, known: NodeParts) -> Reading:
     if done is not None and done.status == 0:
-        parts = (fault.part for fault in known.faults if fault.part.source == zfs.ZFS)
+        parts = (fault.part for fault in known.faults if fault.part.source == ZFS)
         failed_before = {part.name for part in parts if part.array and part.array.state.lacks_disk}
         output = output_of(done) or done.err.decode(errors="replace")
         return zfs.parse_zfs(output, names, mounts.booted_from, failed_before)
     # A container may lie on its host's pool, and has no zpool.
     is_mounted = any(each.kind == "zfs" for each in mounts.watched)
     if done is not None and (done.status == NOT_INSTALLED or (zfs.is_absent(done) and not is_mounted)):
-        return Reading(zfs.ZFS)
-    return Reading(zfs.ZFS, problem=why_failed("zpool", done))
+        return Reading(ZFS)
+    return Reading(ZFS, problem=why_failed("zpool", done))
 
 
 def _without_lvm(links: Completed | None, known: NodeParts) -> Reading:

@@ -10,10 +10,10 @@ from plasmatui.model.catalogue import entries
 from plasmatui.model.health import LOGIN_REFUSED
 from plasmatui.model.life_signs import LifeSigns, Passphrase
 from plasmatui.model.node import Finding
-from plasmatui.model.parts import Defect, Part, PartKind
+from plasmatui.model.parts import ZFS, Defect, Part, PartKind
 from plasmatui.model.words import Severity
 from plasmatui.remote.failures import AgentGoneError, ConnectError, Why, login_defect
-from plasmatui.report.faults import explained, fault_words, faults_to_show
+from plasmatui.report.faults import explained, fault_words, faults_to_show, headlines
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.next_steps import Situation
 from plasmatui.report.problems import problems
@@ -55,6 +55,13 @@ def test_tile_and_problems_show_the_same_cause(found, signs, title):
     state = node("n1", found, signs=signs)
     assert fault_words(state, faults_to_show(state)) == title
     assert [each.state for each in problems({"n1": state}, (), (), (), (), 200.0)] == [title]
+
+
+@pytest.mark.parametrize(("source", "title"), [(ZFS, "pool vault"), ("md", "array vault")])
+def test_missing_pool_is_not_called_an_array(source, title):
+    state = node("n1", finding("storage-missing", Part("vault", PartKind.ARRAY, source=source)))
+    (headline,) = headlines(Glyphs(), state, faults_to_show(state), 200.0)
+    assert title in headline.plain
 
 
 @pytest.mark.parametrize(("found", "blames_network"), [(REFUSED_KEY, False), (finding("login-lost", LOGIN), True)])
