@@ -173,10 +173,14 @@ def _leaves_drain_wanted(state: NodeState, failure: FailedOperation) -> bool:
     return failure.kind == "drain"
 
 
+def unsafe_start_warning(node: str) -> str:
+    return f"It may be unsafe to switch {node} on."
+
+
 def _of_power(state: NodeState, *, decides_power: bool) -> Iterator[Hazard]:
     why_off = state.why_off or WhyOff()
     if why_off.is_dangerous:
-        text = f"It may be unsafe to switch {state.name} on. {why_off.sentence()}"
+        text = f"{unsafe_start_warning(state.name)} {why_off.sentence()}"
         yield Hazard(HazardKind.UNSAFE_TO_START, text, keeps_off=True)
     elif decides_power and state.power.value is Power.OFF and not why_off.has_only_lost_mains:
         text = f"{state.name} may have been powered off on purpose. {why_off.sentence()}"

@@ -27,7 +27,7 @@ from plasmatui.model.evidence import (
 from plasmatui.model.expected import Expected
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
-from plasmatui.model.hazards import Hazard, HazardKind, hazards_of
+from plasmatui.model.hazards import Hazard, HazardKind, hazards_of, unsafe_start_warning
 from plasmatui.model.health import (
     GENERATION_DRIFT,
     GroupState,
@@ -56,6 +56,8 @@ from plasmatui.report.operation import is_queued
 from plasmatui.report.operation_steps import (
     after_early_failure,
     after_failure,
+    basis_of,
+    has_gone_off,
     recipe_after,
     run,
     while_running,
@@ -317,7 +319,15 @@ class Situation:
     def _unless_hazardous(self, step: NextStep | None) -> NextStep | None:
         if not isinstance(step, Run) or not (hazards := self._hazards(step)):
             return step
-        return _warning_of(_doubted(step, _CHECK_FIRST, hazards[0].recipe, self._known(step)), hazards)
+        nodes = self._known(step)
+        doubted = _doubted(step, _CHECK_FIRST, hazards[0].recipe, nodes)
+        failure = self._last_failures.get(nodes[0]) if step.retry_of and len(nodes) == 1 else None
+        if failure is None or not has_gone_off(nodes[0], failure):
+            return _warning_of(doubted, hazards)
+        # The failure says why the machine is off, and views leave that out where they have shown it.
+        short = Hazard(HazardKind.UNSAFE_TO_START, unsafe_start_warning(nodes[0]))
+        hazards = [short if each.kind is short.kind else each for each in hazards]
+        return _warning_of(replace(doubted, basis=basis_of(nodes[0], failure)), hazards)
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
         """The step of a failed `--run` command says already that it has failed, and that of a node that is off why."""

@@ -45,6 +45,12 @@ def error_on(node: str, failure: FailedOperation) -> str:
     return next((row.error for row in failure.nodes if row.node == node), "")
 
 
+def has_gone_off(node: str, failure: FailedOperation) -> bool:
+    """Whether an operation has failed on a node because its machine went off."""
+    row = failure.row_of(node)
+    return row is not None and row.machine_fault == POWER_LOST
+
+
 def while_running(record: OperationRecord) -> NextStep:
     """A hold is a person's decision, also if the engine has made it for them."""
     number = str(record.number)
@@ -148,8 +154,7 @@ def _before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe
 def after_way_back(node: str, failure: FailedOperation) -> ByHand:
     """An operation that has turned back has not stopped halfway. A retry would activate what it has rejected."""
     if node in failure.went_back:
-        row = failure.row_of(node)
-        if row is not None and row.machine_fault == POWER_LOST:
+        if has_gone_off(node, failure):
             return _after(node, failure, "Check its power before the next update.", FAILED_UPDATE)
         return _after(node, failure, "Correct the configuration before the next update.", FAILED_UPDATE)
     return _after(node, failure, _FIX, FAILED_UPDATE, f"The rollback of {node} failed too.")

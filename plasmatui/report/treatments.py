@@ -94,8 +94,10 @@ def _treatment_for(state: NodeState, cause: Cause) -> Treatment:
         fact = "The console of NODE is still active, so only its network may have failed."
         return dataclasses.replace(TREATMENTS[cause], fact=fact, command=POWER_CYCLE, needs_bmc=True)
     treatment = TREATMENTS[cause]
-    if cause is Cause.LOGIN and judge(state).verdict is not Verdict.DOWN:  # or it is news that the node is up
+    if cause is Cause.LOGIN and judge(state).verdict is not Verdict.DOWN:  # or it is news that the node lives
         return dataclasses.replace(treatment, same_fact_as=(LOGIN_LOST,))
+    if cause is Cause.LOGIN and not (state.signs.answers or state.signs.refuses_connections):
+        return dataclasses.replace(treatment, fact="SSH login fails, but the cluster still reaches NODE.")
     why_off = state.why_off
     if why_off is None or not (cause is Cause.POWER or (why_off.reasons and cause.precedes(Cause.POWER))):
         return treatment
@@ -163,8 +165,8 @@ def _before_undrain(state: NodeState, failure: FailedOperation, by_hand: ByHand)
     """Return the work for a node that is out of service, after a failure whose cause may still be there."""
     node = state.name
     step = replace(by_hand, fact=failure_fact(failure), basis=basis_of(node, failure))
-    if error_on(node, failure) == STORAGE_MISSING:
-        return replace(step, what="Restore the missing file system, array or pool.", recipe=MISSING_STORAGE)
+    if error_on(node, failure) == STORAGE_MISSING:  # while monitoring misses any, that is the cause instead
+        return replace(step, what="Check that all its file systems, arrays and pools are back.", recipe=MISSING_STORAGE)
     if node in failure.not_back:
         notes = [f"{node} is out of service, because its previous system did not work either."]
     else:

@@ -133,7 +133,7 @@ async def test_node_has_one_explanation(aftermath, cockpit, monkeypatch, operati
     assert pane.lower().count(f"{operation} 1 failed") == 1, pane
     assert pane.lower().count("rolled back") == (operation == "update" and alert is None), pane
     assert alert is None or not GUESSES.search(pane), pane
-    assert not re.search("signing keys|its services are running", pane + aftermath.command)
+    assert not re.search("signing keys|its services are running|is up, but", pane + aftermath.command)
 
     sent = [each.id for each in aftermath.alerts if each.id != "operation 1 held"]
     assert sorted(sent) == sorted(("operation 1 failed", *(alert or "").split()))
@@ -146,3 +146,5 @@ async def test_node_has_one_explanation(aftermath, cockpit, monkeypatch, operati
             assert re.search("Thermal trip|Power input lost", text), text
             assert not GUESSES.search(text), text
         assert len(re.findall("Thermal trip|Power input lost", aftermath.command)) == 1, aftermath.command
+        for text in (pane, aftermath.command):
+            assert len(re.findall(cause, text)) == 1, text

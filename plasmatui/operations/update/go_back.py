@@ -16,6 +16,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.evidence import restarts_after_crash
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.failed import may_have_lost_machine
+from plasmatui.model.health import POWER_LOST
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect
 from plasmatui.model.system import Mark
@@ -296,7 +297,10 @@ async def _left_out(work: NodeWork, change: Change, reason: Reason, error: NodeF
         text = f"{reason.message.rstrip('.')}. It is running {old} again, but {without_node(error.message, work.node)}"
     else:
         work.update(after="not known")
-        text = f"{reason.message.rstrip('.')}; the rollback to {old} failed: {error.message}"
+        is_still_off = work.site.state(work.node).power.value is Power.OFF
+        is_left_off = is_still_off and error.id == "refused" and work.machine_faults.get(reason.id) == POWER_LOST
+        why = "the machine was left off" if is_left_off else error.message  # the refusal would repeat the cause
+        text = f"{reason.message.rstrip('.')}; the rollback to {old} failed: {why}"
     return LeftOutError(reason.id, text, work.record.evidence, work.record.remedy)
 
 

@@ -186,7 +186,7 @@ class BootView(View):
             wrong = [(" events", "role-muted")]
         if self.app.size.width < NARROW:  # the names of the views need the room
             wrong = wrong[:1]
-        return wrong or [(" No problems", "role-muted")]
+        return wrong or [(" The boot servers have no problems", "role-muted")]
 
     def back(self) -> bool:
         """Cancel the reading of an image, or clear the filter."""

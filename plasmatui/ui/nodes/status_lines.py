@@ -12,7 +12,7 @@ from plasmatui.model.event import OF_FINDINGS
 from plasmatui.model.judgement import judge
 from plasmatui.model.node import Finding
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, StepRecord
-from plasmatui.model.words import OperationState, Severity, Stage
+from plasmatui.model.words import OperationState, Severity, Stage, StepResult
 from plasmatui.report import boot as boot_report
 from plasmatui.report import glyphs, pipeline
 from plasmatui.report import operation as report
@@ -254,7 +254,7 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
         lines += explained(context.glyphs, failure, context.clock()) if cause else []
     elif told := report.outcome(context.glyphs, node):
         lines.append(text_line(("   ", ""), *told))
-    once = tuple(replace(step, message="") if step.message in node.message else step for step in node.steps)
+    once = tuple(replace(step, message="") if _repeats_failure(step, node) else step for step in node.steps)
     if node.phases[1:]:
         lines.append(text_line(("   ", ""), *pipeline.strip(context.glyphs, node, context.clock()), hang=3))
     if short:
@@ -265,6 +265,12 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
         lines += [text_line(("", "")), text_line((" Earlier operations", "bold"))]
         lines += [text_line(*_head(context, *part)) for part in earlier[:BEFORE]]
     return lines
+
+
+def _repeats_failure(step: StepRecord, node: NodeRecord) -> bool:
+    """After a fault of the machine, the error of any step is only a symptom of it."""
+    is_symptom = bool(node.machine_fault) and step.result is StepResult.FAILED
+    return is_symptom or step.message in node.message
 
 
 def _step_lines(context: Context, step: StepRecord) -> list[TextLine]:
