@@ -18,6 +18,7 @@ from plasmatui.sim.host.units import Units
 from plasmatui.sim.machine.clock import Clock
 from plasmatui.sim.machine.faults import NodeFaults
 from plasmatui.sim.machine.identity import Identity
+from plasmatui.sim.machine.load import Load
 from plasmatui.sim.machine.steps import KERNEL, RELEASE
 
 HOST_KEY = "/etc/ssh/ssh_host_ed25519_key"
@@ -68,6 +69,7 @@ class Host:
         self.command_line = ""
         self.boot_id = str(uuid.uuid4())  # different for each boot, even in racks with the same seed
         self.began = clock.now()
+        self.load = Load.of(identity)
         self.up = False
         self._has_ended = False
         self.stopping = False

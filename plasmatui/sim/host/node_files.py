@@ -24,6 +24,7 @@ from plasmatui.sim.host.file_tree import DIRECTORY, File, FileTree
 from plasmatui.sim.host.host import Host
 from plasmatui.sim.host.mounts import DATA, VAULT, fstab, mountinfo
 from plasmatui.sim.host.system import InstalledSystem
+from plasmatui.sim.host.usage import cpu_line
 from plasmatui.sim.host.volumes import LVM_LINK, POOL_MOUNT, POOL_STATE_FILE, has_lvm, has_pool, pool_state
 
 PROFILE = "/nix/var/nix/profiles/system"
@@ -96,6 +97,7 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
     yield "/proc/sys/kernel/hostname", _text(f"{host.hostname}\n")
     yield "/proc/cmdline", _text(f"{host.command_line}\n")
     yield "/proc/version", _text(f"Linux version {host.kernel} (nixbld@localhost) #1-NixOS SMP PREEMPT_DYNAMIC\n")
+    yield "/proc/stat", _text(f"{cpu_line(host)}\n")
     yield "/proc/uptime", _text(f"{host.uptime():.2f} {host.uptime() * 20:.2f}\n")
     yield "/sys/class/dmi/id/product_uuid", _text(f"{host.identity.guid}\n", 0o400)
     yield "/sys/class/dmi/id/product_serial", _text(f"{host.identity.serial}\n", 0o400)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
 import time
 from collections.abc import Coroutine
 from dataclasses import dataclass, replace
@@ -26,6 +25,7 @@ from plasmatui.sim.machine.faults import NodeFaults
 from plasmatui.sim.machine.identity import Identity
 from plasmatui.sim.machine.ipxe import Ipxe, Loaded
 from plasmatui.sim.machine.ipxe_script import Ending
+from plasmatui.sim.machine.load import Load
 from plasmatui.sim.machine.shell import SYSRQ_HELP, Shell, System
 from plasmatui.sim.machine.steps import Player
 from plasmatui.sim.machine.unattended import Unattended, installer_for
@@ -117,6 +117,7 @@ class Machine(Hosting):
         self._boot: Boot | None = None
         self._sent_back = False
         self._waits_for_power = False
+        self._load = Load.of(identity)
         self._sensor_phase = identity.random("sensors").uniform(0.0, 6.28)
         self._remember_the_past()
 
@@ -544,7 +545,7 @@ class Machine(Hosting):
         """Load of the machine, 0 to 1."""
         if self.phase is Phase.BOOTING:
             return 0.8
-        return 0.15 + 0.1 * math.sin(self.clock.now() / 91.0 + self._sensor_phase)
+        return self._load.cpu(self.clock.now())
 
     def reading(self, sensor: sdr.Sensor) -> float | None:
         """Return the present value of a sensor, or None if it has none."""

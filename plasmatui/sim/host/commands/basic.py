@@ -8,6 +8,7 @@ import time
 from plasmatui.sim.host.commands.arguments import Options, UsageError
 from plasmatui.sim.host.host_keys import fingerprint_line
 from plasmatui.sim.host.shell import Call, Command
+from plasmatui.sim.host.usage import cpu_count, memory_bytes
 from plasmatui.sim.machine.identity import PROVISIONING
 
 _UNITS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
@@ -59,13 +60,15 @@ async def _id(call: Call) -> int:
 async def _uptime(call: Call) -> int:
     minutes = int(call.host.uptime()) // 60
     now = time.strftime("%H:%M:%S", time.gmtime(call.host.clock.wall()))
-    call.say(f" {now}  up {minutes // 60}:{minutes % 60:02d},  1 user,  load average: 0.08, 0.03, 0.01")
+    load, cpus = call.host.load, cpu_count(call.host)
+    averages = f"{cpus * load.cpu(call.host.clock.now()):.2f}, {cpus * load.level:.2f}, {cpus * load.level:.2f}"
+    call.say(f" {now}  up {minutes // 60}:{minutes % 60:02d},  1 user,  load average: {averages}")
     return 0
 
 
 async def _free(call: Call) -> int:
-    total = call.host.identity.hardware.memory_gib << 30
-    used, shared, cached = total // 16, total // 256, total // 12
+    total, used = memory_bytes(call.host)
+    shared, cached = total // 256, total // 12
     unit = {"-b": 1, "-m": 1 << 20, "-g": 1 << 30}.get(call.arguments[0] if call.arguments else "", 1 << 10)
     call.say("               total        used        free      shared  buff/cache   available")
     row = (total, used, total - used - cached, shared, cached, total - used)
@@ -83,8 +86,7 @@ async def _date(call: Call) -> int:
 
 
 async def _nproc(call: Call) -> int:
-    hardware = call.host.identity.hardware
-    call.say(str(hardware.cores * hardware.sockets * 2))
+    call.say(str(cpu_count(call.host)))
     return 0
 
 
