@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from plasmatui.checks import filesystems
+from plasmatui.checks.cpu_memory import ARC_STATS
 from plasmatui.remote.unit_endings import STABLE
 from plasmatui.remote.units import Unit, is_ignored
 
@@ -28,6 +29,9 @@ MAX_RESTARTING: Final = 1024
 PROBE_ARGV: Final = ("sh", "-s", "plasmatui-probe")
 """The script comes on standard input. As an argument, its words and mount points would match anybody's `pgrep -f`."""
 
+ACTIVITY: Final = b"\nactivity"
+"""The end of the section with CPU and memory. It comes in every round, and is no change."""
+
 _NO_ANSWER: Final = "no-answer"
 
 # - The shell reads the whole function before it runs any of it, so `cat` cannot swallow the rest.
@@ -35,9 +39,22 @@ _NO_ANSWER: Final = "no-answer"
 # - `zpool status` can hang, and can wake disks (OpenZFS issue 18247). The kstat takes no lock (pull request 7563).
 # - An XFS that has shut down keeps its mount line and answers statfs, but fails a stat of its root.
 # - `stat -f` touches only the given paths. `df` may also look at other mounts, such as a hung NFS server's.
+# - `activity` uses only the shell's builtins, so it starts no process.
 # - The pause reads the input, so the loop ends as soon as its channel is closed. 124 is the status of a timeout.
 _FUNCTIONS: Final = rf"""
 show() {{ [ "$2" = "$now" ] || printf '%s\n%s\0' "$now" "$1"; }}
+activity() {{
+    now=; read -r now </proc/stat
+    while read -r name value; do
+        case $name in MemTotal:) now="$now$nl$name $value" ;; MemAvailable:) now="$now$nl$name $value"; break ;; esac
+    done </proc/meminfo
+    [ ! -r {ARC_STATS} ] || while read -r name value; do
+        case $name in c_min) now="$now$nl$name $value" ;; size) now="$now$nl$name $value"; break ;; esac
+    done <{ARC_STATS}
+    printf '%s\nactivity\0' "$now"
+}}
+nl='
+'
 probe() {{
     interval=$1 rounds=$2 skip=$3 kernel=- units=- space=-
     shift 3
@@ -45,6 +62,7 @@ probe() {{
     exec 2>/dev/null
     cd /
     while [ "$rounds" -gt 0 ]; do
+        activity
         now=$(grep -avEH "$skip" /proc/self/mountinfo /proc/mdstat /proc/spl/kstat/zfs/*/state \
             /sys/fs/ext4/*/last_error_time)
         show kernel "$kernel"; kernel=$now

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from plasmatui import units
 from plasmatui.checks import filesystems
 from plasmatui.checks.context import Context
+from plasmatui.checks.cpu_memory import ARC_STATS, parse_memory
 from plasmatui.checks.filesystems import FULL_DISK as FULL_DISK  # released under this module
 from plasmatui.checks.found import OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.model.command import CommandError
@@ -28,10 +29,12 @@ MIN_DISK: Final = 0.10
 MAX_IO_WAIT: Final = 25.0
 """Percent of the last minute in which all tasks waited for a disk (Linux, Documentation/accounting/psi.rst)."""
 
-USAGE_ARGV: Final = ("env", "LC_ALL=C", "sh", "-c", "uptime; nproc; free -k; cat /proc/pressure/io")
+_SCRIPT: Final = (
+    f"uptime; nproc; free -k; head -n 1 /proc/stat; grep -sE '^(size|c_min) ' {ARC_STATS}; cat /proc/pressure/io"
+)
+USAGE_ARGV: Final = ("env", "LC_ALL=C", "sh", "-c", _SCRIPT)
 
 _LOAD: Final = re.compile(r"load average: [0-9.]+, ([0-9]{1,6}\.[0-9]+).*\n([1-9][0-9]{0,5})\n")
-_MEMORY: Final = re.compile(r"^Mem: +([0-9]{1,15})(?: +[0-9]+){4} +([0-9]{1,15})$", re.MULTILINE)
 _IO: Final = re.compile(r"^full \S+ avg60=([0-9]{1,3}\.[0-9]+)", re.MULTILINE)
 
 
@@ -48,11 +51,10 @@ async def read_usage(host: Host) -> NodeUsage | None:
 
 
 def parse_usage(text: str, disks: tuple[DiskUsage, ...] = ()) -> NodeUsage | None:
-    load, memory, io = _LOAD.search(text), _MEMORY.search(text), _IO.search(text)
+    load, memory, io = _LOAD.search(text), parse_memory(text), _IO.search(text)
     if load is None or memory is None:
         return None
-    total, available = int(memory[1]) * 1024, int(memory[2]) * 1024
-    return NodeUsage(float(load[1]), int(load[2]), total, available, disks, io and float(io[1]))
+    return NodeUsage(float(load[1]), int(load[2]), memory.total, memory.available, disks, io and float(io[1]))
 
 
 def shortages(usage: NodeUsage) -> tuple[str, ...]:

@@ -4,6 +4,7 @@ explanations."""
 from __future__ import annotations
 
 from plasmatui.model import past, pxe, requests
+from plasmatui.model.activity import AskActivity
 from plasmatui.model.checks import AskCertificates, AskChecks
 from plasmatui.model.exchange import AskTrace, FollowTrace
 from plasmatui.model.operation import Order, RebootOrder, UnknownOrder
@@ -60,6 +61,7 @@ REQUEST_ROLES: dict[type, Role] = {
     requests.AskTrend: Role.VIEWER,
     requests.LookSystems: Role.VIEWER,
     requests.AskJournal: Role.VIEWER,
+    AskActivity: Role.VIEWER,
     requests.AskShell: Role.OPERATOR,
     requests.ShellEnded: Role.OPERATOR,
     requests.CommandInput: Role.ADMIN,

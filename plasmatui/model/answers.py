@@ -2,6 +2,7 @@
 
 import msgspec
 
+from plasmatui.model.activity import Activities
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.boot import BootTimeline, LogLine, SourceState, UnknownClient
@@ -364,6 +365,7 @@ ReplyBody = (
     | Trends
     | Replications
     | Journal
+    | Activities
     | Shell
 )
 

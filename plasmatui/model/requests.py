@@ -2,6 +2,7 @@
 
 import msgspec
 
+from plasmatui.model.activity import AskActivity
 from plasmatui.model.boot import LogFilter
 from plasmatui.model.checks import AskCertificates, AskChecks
 from plasmatui.model.exchange import AskTrace, FollowTrace
@@ -522,6 +523,7 @@ RequestBody = (
     | CheckReplication
     | LookSystems
     | AskJournal
+    | AskActivity
     | AskShell
     | ShellEnded
     | RunCommand

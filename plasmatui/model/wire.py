@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from plasmatui.model.activity import Activities as Activities
+from plasmatui.model.activity import AskActivity as AskActivity
 from plasmatui.model.answers import *
 from plasmatui.model.checks import *
 from plasmatui.model.exchange import Exchange

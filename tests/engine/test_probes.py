@@ -9,7 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.checks.change_probe import _SKIPPED, PROBE_ARGV, Snapshot, probe_script
+from plasmatui.checks.change_probe import _SKIPPED, ACTIVITY, PROBE_ARGV, Snapshot, probe_script
+from plasmatui.checks.cpu_memory import parse_cpu_times, parse_memory
 from plasmatui.engine.health.probes import Probes
 
 ROOT = "21 1 8:2 / / rw - ext4 /dev/sda2 rw"
@@ -142,7 +143,7 @@ def real_probe(directory, shell, paths, *, until):
         while until not in output:
             output += probe.stdout.read1()
             assert probe.poll() is None
-        yield probe, [each for each in output.split(b"\0")[:-1] if not each.endswith(b"kernel")]
+        yield probe, output.split(b"\0")[:-1]
         probe.communicate()
     assert probe.returncode == 0
 
@@ -157,7 +158,30 @@ def test_real_script_prints_only_changes_and_ends_with_its_input(tmp_path, shell
     systemctl.chmod(0o755)
     with real_probe(tmp_path, shell, ["/it's $(gone) \\n", "/proc"], until=b"\0\nunits\0") as (_, sections):
         space = b"no-answer /it's $(gone) \\n\n0 0 0 0 /proc\nspace"
-        assert sections == [b"a.service loaded failed\nunits", space, b"no-answer\nunits", b"\nunits"]
+        of_stand_ins = [each for each in sections if not each.endswith((b"kernel", ACTIVITY))]
+        assert of_stand_ins == [b"a.service loaded failed\nunits", space, b"no-answer\nunits", b"\nunits"]
+
+
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+def test_real_script_reads_cpu_and_memory_without_a_program(shell):
+    script = probe_script(1, ()).rpartition(b"\nprobe ")[0] + b"\nPATH=/none; activity\n"
+    done = subprocess.run((shell, "-s"), input=script, capture_output=True, check=True)
+    assert (done.stdout.endswith(ACTIVITY + b"\0"), done.stderr) == (True, b"")
+    assert parse_cpu_times(done.stdout.decode()).total > 0
+    assert 0 < parse_memory(done.stdout.decode()).percent_used < 100
+
+
+@pytest.mark.simulated_time
+async def test_activity_is_passed_on_and_triggers_no_reading():
+    probes, taken = Probes(lambda: SimpleNamespace(nodes=["n1"])), []
+    probes.on_activity = lambda *told: taken.append(told)
+    probes.start(node := Node(), ())
+    await asyncio.sleep(1)
+    for ticks in (1, 2):
+        node.print(f"cpu {ticks}\nactivity")
+    assert taken == [("n1", "cpu 1\nactivity"), ("n1", "cpu 2\nactivity")]
+    assert not probes.take_change("n1")
+    probes.close()
 
 
 def test_real_script_holds_no_directory_and_shows_no_path_to_pgrep(tmp_path):

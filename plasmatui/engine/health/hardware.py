@@ -123,6 +123,8 @@ class HardwareWatch:
         sensors = Sensors(answer.sensors or (), self._machines.parts(node), ignored)
         if answer.problem is not None and answer.problem.id not in _NO_SENSORS:
             return sensors, Reading(SENSORS, problem=answer.problem.message)
+        trusted = [each for each in answer.sensors or () if each.name not in ignored]
+        self._machines.activity.take_sensors(node, trusted)
         return sensors, sensors.reading()
 
     def _take(self, node: str, reading: Reading, expected: dict[str, tuple[str, ...]]) -> None:

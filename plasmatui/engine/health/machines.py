@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from plasmatui.engine.health.activity import ActivityReadings
 from plasmatui.engine.health.attempts import Attempts
 from plasmatui.engine.health.check_guard import CheckGuard
 from plasmatui.engine.health.expected import LOGGED_IN as LOGGED_IN  # released under this module
@@ -94,7 +95,9 @@ class Machines:
         self.restarts = Restarts(store, memory)
         self.restarts.on_cause = self.judge
         self.switch_ports = SwitchPorts(store, memory)
+        self.activity = ActivityReadings()
         self.probes = Probes(inventory)
+        self.probes.on_activity = self.activity.take_system
         self.missed_updates = MissedUpdates(store, memory)
         self._attempts = Attempts(store, memory)
         self.signs = LifeSignWatch(store, memory, self.services_answer)

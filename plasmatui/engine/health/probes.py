@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.checks.change_probe import MAX_SECTION, PROBE_ARGV, Snapshot, probe_script
+from plasmatui.checks.change_probe import ACTIVITY, MAX_SECTION, PROBE_ARGV, Snapshot, probe_script
 from plasmatui.engine.health.check_guard import optional_reading
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
@@ -64,6 +64,7 @@ class Probes:
     """A node's snapshot outlasts its probe, so a change between two probes is not lost."""
 
     def __init__(self, inventory: Callable[[], Inventory]) -> None:
+        self.on_activity: Callable[[str, str], None] = lambda _, __: None  # a node, and its CPU and memory as text
         self._inventory = inventory
         self._nodes: dict[str, _Node] = {}
 
@@ -125,7 +126,10 @@ class Probes:
             if len(unfinished) > MAX_SECTION:
                 raise CommandError("command-failed", f"{host.node}: the change probe prints too much")
             for section in sections:
-                self._take_section(node, section)
+                if section.endswith(ACTIVITY):
+                    self.on_activity(host.node, section.decode(errors="replace"))
+                else:
+                    self._take_section(node, section)
 
         with contextlib.suppress(CommandError):  # the periodic reading remains
             await host.run_in_background(PROBE_ARGV, on_output, script)

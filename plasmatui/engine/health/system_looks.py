@@ -144,6 +144,7 @@ class SystemLooks:
         self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
             wire.LookSystems: self._look_for,
             wire.AskJournal: self._journal_of,
+            wire.AskActivity: self._activity,
         }
 
     async def run(self, heard: Callable[[], bool]) -> None:
@@ -178,6 +179,7 @@ class SystemLooks:
             self._clocks.forget(node)
             self._silences.forget(node)
             self._probes.forget(node)
+            self._machines.activity.forget_system(node)
             self._release(node)
             return False
         if self._first_readings.take_urgent(node) and not self._asking[node]:
@@ -284,6 +286,9 @@ class SystemLooks:
         else:
             await self.check_machines(body.nodes, declared=body.declared, running=body.running)
         return wire.Done()
+
+    async def _activity(self, _: Session, __: int, ___: wire.AskActivity) -> wire.ReplyBody:
+        return self._machines.activity.of(self._store.nodes)
 
     def _is_unread(self, node: str) -> bool:
         """A login that has failed keeps its own pace, however often a script asks."""
@@ -527,6 +532,7 @@ class SystemLooks:
             system = msgspec.structs.replace(system, joins=_parse_joins(groups, output_of(joins)))
         with optional_reading(f"the usage of {node}"):
             system = msgspec.structs.replace(system, usage=parse_usage(output_of(usage), storage.disks))
+            self._machines.activity.take_system(node, output_of(usage))
         return _Look(system, examination, login=login, clock=clock)
 
     def _unreached(self, node: str, probe: Completed | None, ports: list[Port]) -> tuple[str, ...]:

@@ -14,6 +14,7 @@ from plasmatui.sim.host.mounts import mountinfo, mounts
 from plasmatui.sim.host.node_files import mdstat
 from plasmatui.sim.host.shell import Call
 from plasmatui.sim.host.units import UnitState
+from plasmatui.sim.host.usage import cpu_line, memory_bytes
 from plasmatui.sim.host.volumes import POOL_STATE_FILE, has_pool, pool_state
 
 NAME = "plasmatui-probe"
@@ -52,7 +53,9 @@ def _sections(host: Host, skipped: re.Pattern[str], paths: list[str]) -> dict[st
     units = (unit for unit in host.units.all() if unit.state in (UnitState.FAILED, UnitState.ACTIVATING))
     listed = [f"{unit.name} loaded {unit.state} {unit.substate} {unit.description}" for unit in units]
     asked = (mount for mount in mounts(host) if mount.target in paths)
+    total, used = memory_bytes(host)
     return {
+        "activity": [cpu_line(host), f"MemTotal: {total >> 10} kB", f"MemAvailable: {(total - used) >> 10} kB"],
         "kernel": [
             f"{path}:{line}" for path, text in files.items() for line in text.splitlines() if not skipped.search(line)
         ],

@@ -1,0 +1,67 @@
+"""Parse a node's CPU times and memory, from the output of the change probe or of `usage.USAGE_ARGV`.
+
+Formats: proc_stat(5), proc_meminfo(5), free(1), and the kstat `arcstats` of OpenZFS.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import Final
+
+ARC_STATS: Final = "/proc/spl/kstat/zfs/arcstats"
+
+_CPU: Final = re.compile(r"^cpu +((?:\d{1,20} ){7}\d{1,20})\b", re.MULTILINE | re.ASCII)
+"""user, nice, system, idle, iowait, irq, softirq and steal. The guests' times that follow are part of the first two."""
+
+_OF_FREE: Final = re.compile(r"^Mem: +(\d{1,15})(?: +\d+){4} +(\d{1,15})$", re.MULTILINE | re.ASCII)
+_OF_MEMINFO: Final = re.compile(r"^MemTotal: +(\d{1,15}) kB\nMemAvailable: +(\d{1,15}) kB$", re.MULTILINE | re.ASCII)
+_ARC: Final = re.compile(r"^(size|c_min) +4 +(\d{1,20})$", re.MULTILINE | re.ASCII)
+
+
+@dataclass(frozen=True)
+class CpuTimes:
+    """The ticks of all processors since the boot."""
+
+    busy: int
+    total: int
+
+    def percent_busy_since(self, earlier: CpuTimes) -> int | None:
+        """Return None if the counters have not advanced, as after a reboot."""
+        passed = self.total - earlier.total
+        if passed <= 0:
+            return None
+        # The kernel may take ticks back from iowait, so the share can leave its range.
+        return min(100, max(0, round(100 * (self.busy - earlier.busy) / passed)))
+
+
+@dataclass(frozen=True)
+class Memory:
+    """In bytes. `available` includes the caches that give way to programs."""
+
+    total: int
+    available: int
+
+    @property
+    def percent_used(self) -> int:
+        return 100 - 100 * self.available // self.total
+
+
+def parse_cpu_times(text: str) -> CpuTimes | None:
+    found = _CPU.search(text)
+    if found is None:
+        return None
+    ticks = [int(word) for word in found[1].split()]
+    idle, iowait = ticks[3:5]
+    return CpuTimes(sum(ticks) - idle - iowait, sum(ticks))
+
+
+def parse_memory(text: str) -> Memory | None:
+    """Linux counts ZFS's cache as used, although it shrinks to `c_min` when programs need the memory."""
+    found = _OF_FREE.search(text) or _OF_MEMINFO.search(text)
+    if found is None or not int(found[1]):
+        return None
+    total, available = int(found[1]) * 1024, int(found[2]) * 1024
+    arc = {name: int(size) for name, size in _ARC.findall(text)}
+    reclaimable = max(0, arc.get("size", 0) - arc.get("c_min", 0))
+    return Memory(total, min(total, available + reclaimable))

@@ -1,0 +1,34 @@
+"""What a machine is doing. These readings are only shown: they are not stored, and raise no alert."""
+
+import msgspec
+
+
+class Gauge(msgspec.Struct, frozen=True, array_like=True):
+    """A rounded reading, and its Unix seconds."""
+
+    value: int
+    at: float
+
+
+class Activity(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The newest readings of a node. One that it does not report is None.
+
+    Attributes:
+        cpu: percent of all processors, since the reading before it. memory: percent that programs cannot have.
+        temperature: degrees Celsius. watts: of the whole machine.
+        cpu_history: the last few minutes of `cpu`, the oldest first.
+    """
+
+    cpu: Gauge | None = None
+    memory: Gauge | None = None
+    temperature: Gauge | None = None
+    watts: Gauge | None = None
+    cpu_history: tuple[int, ...] = ()
+
+
+class AskActivity(msgspec.Struct, frozen=True, tag="activity"):
+    """Ask for the readings that the engine has. No machine is asked. Reply: `Activities`."""
+
+
+class Activities(msgspec.Struct, frozen=True, tag="activities"):
+    by_node: dict[str, Activity]
