@@ -10,7 +10,7 @@ import re
 import tempfile
 from pathlib import Path
 
-SIZE = (160, 44)
+SIZE = (200, 52)
 FAULTS = {"node09": "kernel-missing", "node05": "supply-failed"}
 KEYS = ("end", "left", "left", "left")
 

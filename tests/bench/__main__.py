@@ -21,6 +21,7 @@ from tests.bench import (
     fleet,
     health,
     history,
+    idle,
     large,
     linestore,
     link,
@@ -83,6 +84,7 @@ BENCHES: dict[str, Callable[[Report], Awaitable[None]]] = {
     "large": large.five_thousand,
     "fleet": fleet.fleet,
     "unattended": fleet.unattended,
+    "idle": idle.open_screen,
     "live": live.real_node,
     "live-engine": live.engine,
 }

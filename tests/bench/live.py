@@ -100,7 +100,7 @@ def _cpu_of_exporter(node: Node) -> float:
 
 
 async def engine(report: Report) -> None:
-    """The engine's side, while the free space of each node changes at every round. Idle nodes send nothing."""
+    """The engine's side, while the free space of each node changes at every round. `idle` measures the readings."""
     with own_directories():
         async with rack_process(nodes=SMALL_SITE, on=SMALL_SITE, speed=1.0) as rack:
             inventory = load(rack.inventory)

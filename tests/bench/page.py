@@ -69,6 +69,12 @@ ROWS = {
         "watching 1000 nodes: engine": "1000 nodes on, and watched: engine's CPU",
         "watching 1000 nodes: engine's memory": "memory",
     },
+    "idle": {
+        "50 idle nodes: engine's CPU": "50 healthy nodes with the screen open: engine's CPU",
+        "50 idle nodes: screen's CPU": "the screen's CPU",
+        "50 idle nodes: output of the grid": "sent to the terminal",
+        "50 idle nodes: output of the table": "the same with the table",
+    },
     "live": {
         "probe: slowest detection": "a unit's failure or repair on the real node shows, slowest of 6",
         "probe: node's CPU": "the change probe: node's CPU",

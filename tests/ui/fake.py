@@ -277,6 +277,7 @@ class FakeWorld:
         self.images = pxe_images()
         self.drift = pxe_drift()
         self.systems: tuple[NodeSystem, ...] = ()
+        self.activity = {}
         self.operations: dict[int, OperationRecord] = {}
         self.audit: tuple[AuditLine, ...] = (AuditLine(1, NOW - 50, "anna", "node01", "chassis control 1", "done"),)
 
@@ -429,6 +430,8 @@ class FakeWorld:
             return self.release(body)
         if isinstance(body, wire.AskOperationLog):
             return self.oplog(body)
+        if isinstance(body, wire.AskActivity):
+            return wire.Activities(dict(self.activity))
         if isinstance(body, wire.AskJournal):
             return wire.Journal(body.units, ())
         return wire.Done()

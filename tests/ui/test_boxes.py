@@ -46,7 +46,7 @@ def test_every_box_has_room_inside_however_little_the_terminal_leaves():
 
 @pytest.mark.parametrize(
     ("size", "nodes", "console"),
-    [((160, 48), 12, (80, 23)), ((160, 48), 200, (80, 18)), ((200, 60), 1000, (80, 24)), ((80, 24), 12, (78, 5))],
+    [((160, 48), 12, (80, 25)), ((160, 48), 200, (80, 18)), ((200, 60), 1000, (80, 24)), ((80, 24), 12, (78, 5))],
 )
 async def test_a_booting_node_has_a_wide_console_beside_grid_health_and_logs(cockpit, size, nodes, console):
     world = FakeWorld(rack(nodes))

@@ -102,7 +102,9 @@ def test_no_two_conditions_have_the_same_sign(ascii_only: bool) -> None:
     ("count", "size", "shape"),
     [
         (12, (80, 24), Shape.NAME),
-        (12, (120, 40), Shape.CARD),
+        (12, (120, 36), Shape.CARD),
+        (12, (120, 40), Shape.TALL_CARD),
+        (12, (200, 60), Shape.LARGE_CARD),
         (200, (80, 24), Shape.SIGN),
         (1000, (200, 60), Shape.SIGN),
     ],

@@ -32,5 +32,11 @@ def spark(trend: Trend, width: int, glyph: Glyphs) -> list[Part]:
     return parts
 
 
+def percent_spark(percents: Sequence[int], glyph: Glyphs) -> str:
+    """Return a sparkline from 0 to 100, so that those of different nodes can be compared."""
+    steps = _ASCII_STEPS if glyph.ascii else _STEPS
+    return "".join(_step(percent, 100, steps) for percent in percents)
+
+
 def _step(value: float, top: float, steps: Sequence[str]) -> str:
     return steps[min(len(steps) - 1, int(value / top * len(steps)))]

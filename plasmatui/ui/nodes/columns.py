@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Mapping
 from functools import lru_cache
+from operator import attrgetter
 from typing import Any
 
 import msgspec
@@ -24,6 +25,7 @@ from plasmatui.report.standing import bmc_cell, cell, health_cell, last_event, l
 from plasmatui.report.standing import role as role
 from plasmatui.report.systems import load_of, revision_of, role_of
 from plasmatui.text import clean_line
+from plasmatui.ui.nodes.activity import Shown, ShownActivity
 from plasmatui.ui.widgets.gridlayout import Cell, Column
 
 
@@ -34,7 +36,7 @@ class Field(msgspec.Struct, frozen=True):
         width: most cells; 0 takes the remaining width.
         least: narrowest screen (in columns) that shows it without `w`.
         cell: returns the cell; None for those that need more than the node (`row_cells`).
-        order: returns the sort key. The view sorts STATE and DETAIL by condition.
+        order: returns the sort key. The view sorts STATE and DETAIL by condition, and readings by `activity_order`.
     """
 
     id: str
@@ -135,6 +137,10 @@ COLUMNS: tuple[Field, ...] = (
     Field("system", "SYSTEM", 16, 100, None, lambda node, state: revision_of(state)),
     Field("generation", "GEN", 4, 110, _generation, lambda node, state: _number(state)),
     Field("role", "ROLE", 7, 110, None, lambda node, state: not node.voter),
+    Field("cpu", "CPU", 12, 110, None, lambda node, state: 0),
+    Field("memory", "MEM", 12, 110, None, lambda node, state: 0),
+    Field("temperature", "TEMP", 13, 140, None, lambda node, state: 0),
+    Field("watts", "WATTS", 14, 140, None, lambda node, state: 0),
     Field("load", "LOAD", 18, 120, lambda node, state, glyph: Cell(load_of(state)),
            lambda node, state: natural(load_of(state))),
     Field("serial", "SERIAL", 16, 150, lambda node, state, glyph: _plain(state.facts.serial),
@@ -158,6 +164,20 @@ COLUMNS: tuple[Field, ...] = (
 )  # fmt: skip
 
 BY_ID = {field.id: field for field in COLUMNS}
+
+OF_ACTIVITY: dict[str, Callable[[ShownActivity], Shown | None]] = {
+    name: attrgetter(name) for name in ("cpu", "memory", "temperature", "watts")
+}
+
+
+def activity_order(column: str, activity: ShownActivity) -> int:
+    """Return a sort key that puts the highest reading first, and nodes without one last."""
+    reading = OF_ACTIVITY[column](activity)
+    return 1 if reading is None else -reading.value
+
+
+def _activity_cell(reading: Shown | None) -> Cell:
+    return Cell("") if reading is None else cell(str(reading), "muted" if reading.age else "")
 
 
 ALIKE: dict[str, Callable[[Node], object]] = {"place": lambda node: node.rack, "profile": lambda node: node.profile}
@@ -227,6 +247,7 @@ def row_cells(
     now: float = 0.0,
     work: Work | None = None,
     cluster: Cluster = Cluster(),  # noqa: B008 - frozen
+    activity: ShownActivity = ShownActivity(),  # noqa: B008 - frozen
 ) -> dict[str, Cell]:
     """Return the cells of one row, by column. `now`: Unix seconds, for durations. `work`: the operation on the node."""
     told, revision = standing(state, glyph, now, work), revision_of(state)
@@ -240,5 +261,6 @@ def row_cells(
         "time": Cell(told.time, told.style if told.condition in MOVING else "role-muted"),
         "system": cell(system, "muted" if system == revision == cluster.revision else "warning"),
         "role": cell(role_of(node, cluster.groups), "" if node.voter else "muted"),
+        **{column: _activity_cell(reading_of(activity)) for column, reading_of in OF_ACTIVITY.items()},
     }
     return {field.id: cells[field.id] if field.cell is None else field.cell(node, state, glyph) for field in fields}

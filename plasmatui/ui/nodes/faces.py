@@ -2,22 +2,29 @@
 
 from __future__ import annotations
 
+import textwrap
+
+from rich.cells import cell_len
+from textual.geometry import NULL_SIZE, Size
+
 from plasmatui import units
 from plasmatui.model.judgement import judge
 from plasmatui.model.words import Health
 from plasmatui.report.conditions import IMPAIRED, MOVING, URGENT, Condition, sign_of, style_of
 from plasmatui.report.faults import fault_words, faults_to_show, serials_of
+from plasmatui.report.lines import Part
 from plasmatui.report.standing import silenced_words, standing
 from plasmatui.report.systems import load_of, role_of
 from plasmatui.ui.context import Context
+from plasmatui.ui.nodes.activity import shown_activity, tile_lines
 from plasmatui.ui.nodes.fault_lines import duty_of
 from plasmatui.ui.widgets.cell_grid import Face
 
 _LOUD = URGENT | MOVING
 
 
-def face_of(context: Context, name: str, condition: Condition, *, card: bool) -> Face:
-    """Only a `card` has words."""
+def face_of(context: Context, name: str, condition: Condition, *, card: bool, room: Size = NULL_SIZE) -> Face:
+    """Only a `card` has words. `room`: below its title. Readings take only what a fault or an operation leaves free."""
     store = context.store
     sign = sign_of(condition, context.glyphs)
     style = style_of(condition)
@@ -29,7 +36,9 @@ def face_of(context: Context, name: str, condition: Condition, *, card: bool) ->
     word = (told.word, told.style)
     faults = judge(state).faults
     if condition in IMPAIRED:
-        return Face(sign, style, loud, duty_of(context, name), word, serials_of(faults[:1]))
+        serials = serials_of(faults[:1])
+        wrapped = () if serials else _wrapped(word, room)
+        return Face(sign, style, loud, duty_of(context, name), word, serials, lines=wrapped)
     if condition is Condition.DOWN and faults:
         age = units.age(context.clock() - faults[0].since)
         return Face(sign, style, loud, age, (f"  {told.word}", f"reverse {style}"))
@@ -44,7 +53,20 @@ def face_of(context: Context, name: str, condition: Condition, *, card: bool) ->
     if condition is Condition.ON and state.health is Health.OK:  # its sign says the rest, and a card is narrow
         word = ("health unknown", told.style)
     runs = "" if condition in (Condition.OFF, Condition.READY) else load_of(state)
-    return Face(sign, style, loud, role, word, runs)
+    # The sign of a healthy node says enough. Any other state keeps its line.
+    lines = room.height if condition is Condition.HEALTHY else room.height - 1
+    readings = tile_lines(shown_activity(context, name), context.glyphs, room.width, lines, runs) if lines > 0 else ()
+    if not readings:
+        return Face(sign, style, loud, role, word, runs)
+    return Face(sign, style, loud, role, lines=readings if condition is Condition.HEALTHY else ((word,), *readings))
+
+
+def _wrapped(words: Part, room: Size) -> tuple[tuple[Part, ...], ...]:
+    """Return words that need several lines of a card and fit into them. Otherwise return nothing."""
+    text, style = words
+    lines = textwrap.wrap(text, max(1, room.width))
+    fits = len(lines) <= room.height and all(cell_len(line) <= room.width for line in lines)
+    return tuple(((line, style),) for line in lines) if fits and len(lines) > 1 else ()
 
 
 def shown_words(context: Context, name: str) -> str:

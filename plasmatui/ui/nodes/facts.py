@@ -18,6 +18,7 @@ from plasmatui.report.switch_ports import port_words
 from plasmatui.report.systems import revision_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.health import lines as healthlines
+from plasmatui.ui.nodes.activity import pane_parts, shown_activity
 
 WAITED = 3
 """Pods or jobs that are named while a node is being emptied."""
@@ -97,6 +98,7 @@ def overview(context: Context, name: str) -> list[TextLine]:
     left_out = ("system", "services") if booting else ("system",)
     rows: list[tuple[str, list[Part]]] = [
         ("state", [sign, (told.word, told.style), (f"  {told.detail.text}", "role-muted")]),
+        *_activity_rows(context, name),
         *_system_rows(context, name),
         *(row for row in healthlines.fact_rows(context, name) if row[0] not in left_out),
         ("machine", [("  ".join(filter(None, (node.profile, place, model, state.facts.serial))) or "-", "")]),
@@ -105,6 +107,11 @@ def overview(context: Context, name: str) -> list[TextLine]:
         *(("note", [(f"{note.by}: ", "role-muted"), (note.text, "")]) for note in state.notes),
     ]
     return [text_line((f" {title:<11} ", "role-muted"), *parts, hang=13) for title, parts in rows]
+
+
+def _activity_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
+    parts = pane_parts(shown_activity(context, name), context.glyphs)
+    return [("activity", parts)] if parts else []
 
 
 def _system_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:

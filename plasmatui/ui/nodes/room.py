@@ -43,8 +43,10 @@ _BOX_LEAST: Final = 3
 """Lines of a box with its borders. If other lines of the screen leave less, its end is out of sight."""
 _NODE_USUAL: Final = 9
 """Lines in which a stopped boot is explained. The compact layout gives its logs a box only beyond them."""
-_UPPER_LEAST: Final = 14
-"""Fewest lines beside the health and the problems of the wide layout."""
+_NODE_MOST: Final = 22
+"""Lines of the node's box beyond which the wide layout's logs get the rest. Each step has its own line by then."""
+_UPPER_LEAST: Final = 15
+"""Fewest lines beside the health and the problems of the wide layout. Four rows of tall cards fit into them."""
 
 
 class Wishes(msgspec.Struct, frozen=True):
@@ -101,7 +103,7 @@ def divide(width: int, height: int, wishes: Wishes, needed: Size, taken: int = 0
     if not has_panes:
         inside = max(1, lines - 2)
     elif wide and not wishes.table:
-        inside = min(most, max(needed.height, lines_beside_console(width, height)))
+        inside = min(most, max(needed.height, _UPPER_LEAST))
     else:
         inside = min(most, max(needed.height, _NODES_LEAST, (height - BARS) // 4))
     if not wide and columns + 2 < width:  # the problems get what the nodes leave
@@ -138,7 +140,9 @@ def _wide(nodes: Region, width: int, lines: int, wishes: Wishes) -> Room:
         return Room(nodes, *_summaries(upper, wishes), lower)
     node, console = lower.split_vertical(left)
     if console.width >= _CONSOLE.width:
-        node, logs = node.split_horizontal(node.height - max(_BOX_LEAST, node.height * 3 // 10))
+        node, logs = node.split_horizontal(
+            node.height - max(_BOX_LEAST, node.height * 3 // 10, node.height - _NODE_MOST)
+        )
     else:
         console, logs = console.split_horizontal(console.height - max(_BOX_LEAST, console.height // 3))
     return Room(nodes, *_summaries(upper, wishes), node, console, logs)

@@ -9,6 +9,7 @@ from rich.cells import cell_len
 from plasmatui.report.systems import load_of, revisions
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes import columns
+from plasmatui.ui.nodes.activity import shown_activity
 from plasmatui.ui.widgets.grid import NodeGrid
 from plasmatui.ui.widgets.gridlayout import Cell, Column, Row
 
@@ -48,6 +49,8 @@ class Table:
             "load": any(map(load_of, states)),
             "serial": any(state.facts.serial for state in states),
         }
+        activities = store.activity.values() if store.past is None else ()
+        known |= {column: any(getattr(each, column) for each in activities) for column in columns.OF_ACTIVITY}
         empty = [id_ for id_, some in known.items() if not some]
         fields = columns.columns_for(width, self.all_columns, self.chosen_columns, store.nodes.values(), empty)
         if (fields, cluster) != (self.fields, self._cluster):
@@ -64,7 +67,8 @@ class Table:
     def cells(self, name: str, fields: Collection[columns.Field]) -> dict[str, Cell]:
         context, store = self._context, self._context.store
         node, state, work = store.nodes[name], store.state(name), context.work.get(name)
-        return columns.row_cells(tuple(fields), node, state, context.glyphs, context.clock(), work, self._cluster)
+        now, activity = context.clock(), shown_activity(context, name)
+        return columns.row_cells(tuple(fields), node, state, context.glyphs, now, work, self._cluster, activity)
 
     def _measured(self, name: str) -> dict[str, Cell]:
         """Return the cells of a row, and note how wide they are."""

@@ -12,11 +12,13 @@ from textual.geometry import Region, Size
 from textual.timer import Timer
 from textual.widget import Widget
 
+from plasmatui.model.activity import Activity
 from plasmatui.report.conditions import URGENT, Condition, Work
 from plasmatui.report.lines import Part, text_line
 from plasmatui.report.systems import revision_of
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes import columns
+from plasmatui.ui.nodes.activity import shown_activity
 from plasmatui.ui.nodes.faces import face_of
 from plasmatui.ui.nodes.panes import Panes
 from plasmatui.ui.nodes.room import (
@@ -80,6 +82,7 @@ class NodesView(FilteringView):
         self._marks_before_range: frozenset[str] = frozenset()
         self.conditions: dict[str, Condition] = {}
         self._work: Mapping[str, Work] = {}
+        self._activity: Mapping[str, Activity] = {}
         self._order: list[str] = []
         self._groups: list[Group] = []
         self._lingering: frozenset[str] = frozenset()
@@ -198,16 +201,20 @@ class NodesView(FilteringView):
         else:
             lines = min(most, LOW_GRID) if height < HIGH else most * 2 // 3
         groups = self._grouped(names, self.grouping)
-        layout = arrange(groups, columns, lines, tall=False)
+        layout = arrange(groups, columns, lines, tall=is_wide(width, height))
         if layout.shape.is_sign:
             layout = arrange(groups, columns, most, tall=False)
-        return Size(layout.width if layout.height <= most else columns, layout.height)
+        # A site that is too large for cards keeps the lines, since its list of problems stands beside them.
+        needed = max(layout.height, lines) if is_wide(width, height) and not layout.shape.is_card else layout.height
+        return Size(layout.width if layout.height <= most else columns, needed)
 
     def _place(self) -> None:
         if self.as_table:
             self.table.lay_out(self._room[0])
         else:
-            self.cells.set_layout(arrange(self._groups, *self._room, tall=self.app.size.height >= TALL))
+            width, height = self.app.size
+            tall = is_wide(width, height) or height >= TALL
+            self.cells.set_layout(arrange(self._groups, *self._room, tall=tall))
 
     def notice_room(self) -> Region | None:
         """Notices stand over the logs, or over the console if the logs have too few lines."""
@@ -301,11 +308,20 @@ class NodesView(FilteringView):
             return
         if self._summary_due or self.context.problems:  # a wait for a next step may have ended
             self._summarise()
+        if self.context.store.activity is not self._activity:
+            self._activity = self.context.store.activity
+            self._take_activity()
         if self.as_table:
             self.table.update(self.grid.in_sight())
         elif self.cells.cells.shape.is_card:
             self.cells.renew(self._order)
         self.panes.console.redraw()
+
+    def _take_activity(self) -> None:
+        if self.table.order_by in columns.OF_ACTIVITY:
+            self._arrange(keeps_selection=True)
+        if self.as_table:  # a column may have got its first reading
+            self.table.lay_out(self._room[0])
 
     def _summarise(self) -> None:
         """Update what concerns all nodes."""
@@ -336,7 +352,8 @@ class NodesView(FilteringView):
         self.frames.entitle(self.problems, [(" Problems ", "bold")], whole_list)
 
     def _face(self, name: str, card: bool) -> Face:
-        return face_of(self.context, name, self.conditions.get(name, Condition.UNKNOWN), card=card)
+        condition = self.conditions.get(name, Condition.UNKNOWN)
+        return face_of(self.context, name, condition, card=card, room=self.cells.cells.room)
 
     # Order and filters
 
@@ -350,6 +367,8 @@ class NodesView(FilteringView):
         shown = sorted((*passing, *self._lingering), key=columns.natural)
         if table.order_by in ("state", "detail"):
             shown.sort(key=lambda name: tuple(Condition).index(self.conditions[name]))
+        elif table.order_by in columns.OF_ACTIVITY:
+            shown.sort(key=lambda name: columns.activity_order(table.order_by, shown_activity(self.context, name)))
         elif table.order_by != "node":
             shown.sort(key=lambda name: columns.BY_ID[table.order_by].order(store.nodes[name], store.state(name)))
         if table.reverse:

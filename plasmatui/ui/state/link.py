@@ -21,6 +21,8 @@ LONGEST_DELAY = 15.0
 
 CONNECT_LIMIT = 30.0
 
+ACTIVITY_INTERVAL = 4.0
+"""Seconds between two requests for the nodes' readings: half a round of the change probe."""
 HEARTBEAT, PATIENCE = 10.0, 15.0
 """Seconds between two questions whether the engine lives, and that it has for the answer. A quiet rack sends nothing by
 itself."""
@@ -102,6 +104,7 @@ class Link:
                 self._attach(engine, self._lost)
                 with contextlib.suppress(EngineError):  # the periodic readings remain
                     await engine.ask(wire.LookSystems(in_background=True))  # a new engine would wait a minute
+                await self._fetch_activity(engine)
                 reply = await engine.ask(wire.Watch(summaries=True))
         except (EngineUnreachableError, EngineError, UnsafeDirectoryError, OSError, TimeoutError) as error:
             await self._drop()
@@ -115,10 +118,12 @@ class Link:
         if self.on_online is not None:
             self.on_online()
         heartbeat = asyncio.create_task(self._heartbeat(engine), name="heartbeat")
+        activity = asyncio.create_task(self._follow_activity(engine), name="activity")
         try:
             reason = await self._lost
         finally:
             heartbeat.cancel()
+            activity.cancel()
         if self.store.running and not engine.dismissed and self._starts_left:
             self._starts_left -= 1
             self._start = True  # it crashed: its operations go on only in another engine
@@ -138,6 +143,19 @@ class Link:
                 finally:
                     late.cancel()
                 self.store.heard(answer=True)
+
+    async def _follow_activity(self, engine: Engine) -> None:
+        with contextlib.suppress(EngineUnreachableError):
+            while True:
+                await asyncio.sleep(ACTIVITY_INTERVAL)
+                if self.store.past is None:
+                    await self._fetch_activity(engine)
+
+    async def _fetch_activity(self, engine: Engine) -> None:
+        with contextlib.suppress(EngineError):  # the readings that we have show their age
+            reply = await engine.ask(wire.AskActivity())
+            if isinstance(reply, wire.Activities):
+                self.store.activity = reply.by_node
 
     def _attach(self, engine: Engine, lost: asyncio.Future[str]) -> None:
         self._engine = engine

@@ -15,6 +15,7 @@ import msgspec
 from msgspec import field
 
 from plasmatui.model import wire
+from plasmatui.model.activity import Activity
 from plasmatui.model.boot import BootTimeline, SourceState, UnknownClient
 from plasmatui.model.event import AuditLine, EventLine
 from plasmatui.model.failed import FailedOperation
@@ -131,6 +132,8 @@ class Store(msgspec.Struct, eq=False):
     groups: tuple[GroupState, ...] = ()
     look: HealthLook = field(default_factory=HealthLook)
     systems: dict[str, NodeSystem] = field(default_factory=dict)
+    activity: dict[str, Activity] = field(default_factory=dict)
+    """Replaced without telling the watchers. The views that show it redraw by the clock."""
     boots: dict[str, tuple[BootTimeline, ...]] = field(default_factory=dict)
     clients: tuple[wire.ClientInfo, ...] = ()
     failed: tuple[FailedOperation, ...] = ()

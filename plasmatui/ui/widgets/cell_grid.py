@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 import msgspec
+from msgspec.structs import replace
 from rich.cells import cell_len
 from rich.segment import Segment
 from rich.style import Style
@@ -28,6 +29,7 @@ class Face(msgspec.Struct, frozen=True):
     Attributes:
         corner: beside the name. state: the second line. detail: the third, or the rest of the second.
         progress: from 0 to 1. loud: the name has the colour of the sign, too.
+        lines: what stands below the name in place of `state` and `detail`. None is wider than `CellLayout.room`.
     """
 
     sign: str
@@ -37,6 +39,7 @@ class Face(msgspec.Struct, frozen=True):
     state: Part = ("", "")
     detail: str = ""
     progress: float | None = None
+    lines: tuple[tuple[Part, ...], ...] = ()
 
 
 class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
@@ -72,14 +75,25 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
             self.call_after_refresh(self._show_cursor)
 
     def renew(self, names: Iterable[str]) -> None:
-        """Draw those of these nodes whose face has changed."""
-        changed = []
+        """Draw those of these nodes whose face has changed. Of new readings, only their own lines are drawn."""
+        changed, with_new_readings = [], []
         for name in self._faces.keys() & names:
-            face = self._face_of(name, self.cells.shape.is_card)
-            if face != self._faces[name]:
-                self._faces[name] = face
+            before, face = self._faces[name], self._face_of(name, self.cells.shape.is_card)
+            if face == before:
+                continue
+            self._faces[name] = face
+            if len(face.lines) == len(before.lines) and replace(before, lines=face.lines) == face:
+                with_new_readings += self._changed_lines(name, before, face)
+            else:
                 changed.append(name)
         self._draw(changed)
+        if with_new_readings and self.display:
+            self.refresh(*with_new_readings)
+
+    def _changed_lines(self, name: str, before: Face, after: Face) -> list[Region]:
+        x, y = self.cells.places[name]
+        pairs = enumerate(zip(before.lines, after.lines, strict=True), start=y + 1 - self.scroll_offset.y)
+        return [Region(x + 1, line, self.cells.room.width, 1) for line, (old, new) in pairs if old != new]
 
     def point(self, cursor: str, marks: frozenset[str]) -> None:
         """Show the cursor and the marks."""
@@ -167,7 +181,7 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
         return self._styles.over(f"cellgrid--{ground}", style) if ground else self._styles[style]
 
     def _card_line(self, name: str, face: Face, line: int, *, here: bool, marked: bool) -> list[Part]:
-        glyph, room = self._glyphs, self.cells.cell - 2
+        glyph, room = self._glyphs, self.cells.room.width
         edge: Part = (
             glyph["cursor" if here else "edge"],
             face.style if face.loud else "bold" if here else "role-muted",
@@ -179,8 +193,11 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
             corner = fit(face.corner if cell_len(face.corner) < rest else "", rest, "right")
             named: Part = (title, f"bold {face.style}" if face.loud else "bold")
             return [edge, (f"{face.sign} ", face.style), named, (mark, "bold role-mark"), (f"{corner} ", "role-muted")]
+        if face.lines or line > 2:
+            parts = face.lines[line - 1] if line <= len(face.lines) else ()
+            return [edge, *parts, (" " * (room + 1 - sum(cell_len(text) for text, _ in parts)), "")]
         text, style = face.state if line == 1 else ("", "")
-        if line == 1 and (self.cells.shape is Shape.TALL_CARD or cell_len(text) + 7 > room):
+        if line == 1 and (self.cells.shape is not Shape.CARD or cell_len(text) + 7 > room):
             return [edge, (f"{fit(text, room)} ", style)]
         lead = f"{text}  " if text else ""
         room -= cell_len(lead)

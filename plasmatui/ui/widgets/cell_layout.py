@@ -8,16 +8,19 @@ from typing import Final
 
 import msgspec
 from rich.cells import cell_len
+from textual.geometry import Size
 
 TEN: Final = 10
 """Signs between two gaps, for counting."""
 _LABEL: Final = 14
 """Widest name of a group."""
-_NARROWEST_CARD, _WIDEST_CARD = 19, 36
+_NARROWEST_CARD, _WIDEST_CARD = 19, 40
+_NARROWEST_LARGE_CARD: Final = 28
 _WIDEST_NAME: Final = 24
 
 
 class Shape(Enum):
+    LARGE_CARD = "large card"
     TALL_CARD = "tall card"
     CARD = "card"
     NAME = "name"
@@ -27,7 +30,7 @@ class Shape(Enum):
 
     @property
     def lines(self) -> int:
-        return {Shape.TALL_CARD: 3, Shape.CARD: 2}.get(self, 1)
+        return {Shape.LARGE_CARD: 4, Shape.TALL_CARD: 3, Shape.CARD: 2}.get(self, 1)
 
     @property
     def is_card(self) -> bool:
@@ -65,6 +68,11 @@ class CellLayout(msgspec.Struct, frozen=True):
     rows: dict[int, list[str]] = {}
     labels: dict[int, list[Label]] = {}
     numbers: dict[str, str] = {}
+
+    @property
+    def room(self) -> Size:
+        """What a card has for text below its title."""
+        return Size(self.cell - 2, self.shape.lines - 1)
 
     def at(self, x: int, y: int) -> str:
         """Return the node at a place, "" if there is none."""
@@ -134,16 +142,15 @@ def numbers_of(names: Sequence[str]) -> dict[str, str]:
 
 
 def arrange(groups: Sequence[Group], width: int, height: int, *, tall: bool = True) -> CellLayout:
-    """Return the layout with the largest cells that fits, else the lowest. `tall`: cards may have three lines."""
+    """Return the layout with the largest cells that fits, else the lowest. `tall`: cards may exceed two lines."""
     groups = [group for group in groups if group[1]]
     if not groups:
         return CellLayout()
     numbers = numbers_of([name for _, names in groups for name in names])
     label = min(_LABEL, max(cell_len(text) for text, _ in groups))
     trials = list(_trials(groups, numbers, label + 2 if label else 1, width))
-    fitting = (
-        trial for trial in trials if trial.height(groups) <= height and (tall or trial.shape is not Shape.TALL_CARD)
-    )
+    allowed = (trial for trial in trials if tall or trial.shape.lines <= Shape.CARD.lines)
+    fitting = (trial for trial in allowed if trial.height(groups) <= height)
     return _placed(next(fitting, None) or min(trials, key=lambda each: each.height(groups)), groups, numbers)
 
 
@@ -153,7 +160,8 @@ def _trials(groups: Sequence[Group], numbers: dict[str, str], lead: int, width: 
     name = min(_WIDEST_NAME, max(map(cell_len, numbers)))
     number = min(_WIDEST_NAME, max(map(cell_len, numbers.values())))
     for shape, cell in (
-        (Shape.TALL_CARD, max(_NARROWEST_CARD + 4, name + 6)),
+        (Shape.LARGE_CARD, max(_NARROWEST_LARGE_CARD, name + 6)),
+        (Shape.TALL_CARD, max(_NARROWEST_CARD, name + 6)),
         (Shape.CARD, max(_NARROWEST_CARD, name + 6)),
         (Shape.NAME, name + 3),
         (Shape.NUMBER, number + 3),
