@@ -13,6 +13,8 @@ from pathlib import Path
 SIZE = (200, 52)
 FAULTS = {"node09": "kernel-missing", "node05": "supply-failed"}
 KEYS = ("end", "left", "left", "left")
+SAMPLES = 18
+"""Of the CPU, before the installation begins. They take two and a half minutes."""
 
 
 async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_only: bool, update: bool) -> str:
@@ -36,10 +38,13 @@ async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_o
             app = PlasmatuiApp(TuiOptions(rack.inventory_path, theme=theme, ascii=ascii_only))
             async with app.run_test(size=size) as pilot:
                 store = app.context.store
-                for _ in range(3000):
+                for _ in range(6000):
                     await pilot.pause(0.05)
                     done = [state for state in store.states.values() if state.console.status is ConsoleStatus.OPEN]
-                    if len(done) == 12 and all(store.state(f"node0{n}").facts.system for n in range(1, 7)):
+                    history = store.activity["node01"].cpu_history if "node01" in store.activity else ()
+                    has_readings = update or len(history) >= SAMPLES
+                    are_read = all(store.state(f"node0{n}").facts.system for n in range(1, 7))
+                    if len(done) == 12 and are_read and has_readings:
                         break
                 planned = await engine.ask(wire.PlanOrder(order, tuple(f"node{n:02d}" for n in range(first, last + 1))))
                 assert isinstance(planned, wire.PlanReply)
