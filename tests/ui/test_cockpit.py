@@ -116,6 +116,12 @@ async def test_all_nodes_are_in_sight(cockpit, count: int, size: tuple[int, int]
         assert sum(grid.render_line(y).text.count("●") for y in range(grid.size.height)) == count
 
 
+async def test_large_tiles_stand_three_in_a_row_beside_a_full_console(cockpit) -> None:
+    async with cockpit(fleet(6), (160, 50), grid=True) as ui:
+        cells = ui.main.view.cells.cells
+        assert (cells.shape, [len(names) for names in cells.rows.values()]) == (Shape.LARGE_CARD, [3, 3])
+
+
 async def test_view_one_shows_grid_health_console_and_tail(cockpit) -> None:
     world = fleet(200)
     world.recording = {"node001": b"node001 login: "}

@@ -15,7 +15,8 @@ TEN: Final = 10
 _LABEL: Final = 14
 """Widest name of a group."""
 _NARROWEST_CARD, _WIDEST_CARD = 19, 40
-_NARROWEST_LARGE_CARD: Final = 28
+_NARROWEST_LARGE_CARD: Final = 23
+"""Three of them fit beside a console of 80 columns on a terminal of 160."""
 _WIDEST_NAME: Final = 24
 
 
