@@ -313,6 +313,132 @@ _ELSEWHERE = {
 }
 
 
+_RENAMED = {
+    ("operations", "operations"): "cards=booting_nics kinds=kind_registry",
+    ("operations.backup", "operations.backup"): """
+        gauges=transfer_rate marker=marker_key recovercluster=recover_cluster recovercluster_plan=recover_cluster_plan
+    """,
+    ("operations.credentials", "operations.credentials"): """
+        certificates_work=certificate_rotation logins=login_checks setbmcpassword=set_bmc_password sshkeys=ssh_keys
+        sshkeys_plan=ssh_keys_plan sshkeys_work=ssh_key_rotation
+    """,
+    ("operations.install", "operations.install"): """
+        anywhere=nixos_anywhere broken_copy=copy_retry dialogs=installer_dialogs first_boot=bootstrap_or_join
+        following=installer_progress intact=intact_system needs=prerequisites on_node=build_on_node
+        programs=installer_programs reachable=reachable_nic same_address=lockout_check same_disks=disk_changes
+        source=confirmed_source system=installed_system
+    """,
+    ("operations.members", "operations.members"): "members=raft_removal membership=membership_checks",
+    ("operations.members", "operations"): "own=custom_commands",
+    ("operations.members", "operations.disk_unlock"): "passphrase unlock=unattended_unlock",
+    ("operations.members", "operations.drain"): """
+        drain rolling=rolling_steps service_pause start_again=restart_services workloads
+    """,
+    ("operations.members", "operations.health_gate"): """
+        gate health=wait_for_services monitored=known_faults subject=judged_system verdict
+    """,
+    ("operations.members", "operations.power"): "panic_loop",
+    ("operations.members", "operations.recover"): """
+        boot_menus condition=fresh_readings downgrade=downgrade_question hosters_rescue=provider_rescue
+        last_good=last_good_generation other_voters=wait_for_voters recover service_units silence=unresponsive_node
+        worked_on=migration_risk
+    """,
+    ("operations.power", "operations.power"): """
+        boot_after=started_boot boot_check=netboot_check learning=address_learning restartbmc=restart_bmc
+        setbios=set_bios standstill=stalled_boot
+    """,
+    ("operations.runner", "operations.runner"): """
+        claims=node_claims contract=plan_contract down=confirmed_down due_moves=pending_folder_moves endings=errors
+        generating=flake_regeneration guard=guard_check history=step_history lights=identify_lights limits=timeouts
+        locking=flake_locking logout=logout_warning node_keys=journal_keys outlook=plan_consequences
+        own_typing=console_typing ports=interfaces premise=precondition records=writable_records run=operation_run
+        sharing=node_lending site=site_access turn_check=plan_recheck usage=node_in_use work=node_work
+    """,
+    ("operations.update", "operations.update"): """
+        change=change_system judging=health_gates known_marks=generation_marks method=change_method
+        new_packages=lock_renewal on_trial=trial_state packages=package_diff reboots=trial_reboot trial=trial_activation
+        trial_boot=trial_boot_wait
+    """,
+    ("operations.update", "operations.disk_unlock"): "initrd_key",
+    ("operations.update", "operations.reboot"): "kernels reboot_need restart=rolling_reboot run_command",
+    ("operations.update", "operations.rollback"): """
+        declared_keys=declared_ssh_keys go_back=automatic_rollback power_cut rollback
+    """,
+    ("engine", "engine"): "ports=interfaces used_inventory=active_inventory",
+    ("engine.boots", "engine.boots"): """
+        boots=boot_tracker feeds=log_sources followers=log_followers ordering=signal_ordering owners=line_owners
+        power_orders=power_commands probes=own_requests unwritten=pending_writes usual=stage_durations watch=boot_watch
+    """,
+    ("engine.bundle", "engine.bundle"): "own_output=user_output",
+    ("engine.health", "engine.health"): """
+        attempts=repair_attempts check_guard=check_crashes checks=checklist_requests declared=declared_system
+        disks=disk_monitor effects=pending_disruptions examiner=system_faults expected=expected_state
+        facts=service_states for_operations=monitoring_for_operations guard=quorum_guard hardware=hardware_monitor
+        health=service_monitor journals=journal_requests links=voter_links machines=machine_monitor
+        missing=missing_storage outages=outage_evidence probes=change_probes raised=raised_findings
+        restarts=restart_monitor rounds=periodic_checks silences=unreachable_nodes silencing=ignored_sensors
+        storage=storage_readings system_looks=system_monitor systems=connections trends=service_trends
+        undeclared=undeclared_clusters workloads=workload_monitor
+    """,
+    ("engine.identity", "engine.identity"): """
+        belongings=rename_tracker folders=folder_moves known=known_machines survey=identity_reader
+        whereabouts=pending_moves
+    """,
+    ("engine.operations", "engine.operations"): """
+        amendments=inventory_changes failed=failed_operations ledger=recorder ordered=frozen_entries
+        pending=pending_plans withheld=incompatible_operations
+    """,
+    ("engine.process", "engine.process"): """
+        claim=inventory_lock faults=crash_files log_server=syslog_forwarder meter=loop_meter rivals=other_engines
+        standstill=suspension
+    """,
+    ("engine.process", "engine.alerts"): "last_hook=failed_start news=scheduler notifier same_disk",
+    ("engine.server", "engine.server"): "sharing=shared_socket watch_requests=boot_watch_requests",
+    ("engine.state", "engine.state"): """
+        batch=change_batch installed=installed_systems lines=event_text marks=notes_and_locks
+    """,
+    ("engine.team", "engine.team"): "facts=shared_facts",
+    ("engine.trace", "engine.trace"): "keeper=recent_exchanges masked=masking quotations=private_texts",
+    ("bmc", "bmc"): """
+        alarm=wakeup member=fleet_member passwords=password_check powering=power_cycle programs=power_programs
+        protocols=protocol_detection
+    """,
+    ("bmc.ipmi", "bmc.ipmi"): "leftover=stale_session logon=handshake",
+    ("bmc.redfish", "bmc.redfish"): "changes=patching walk=resources",
+    ("remote", "remote"): """
+        apart=isolated_queries asking=retrying command=ssh_command failures=connection_errors
+        hostkeys=console_fingerprints judge=host_key_check jumps=jump_hosts keyrules=host_key_settings
+        knownhosts=known_hosts link=shared_connection logins=login_keys opener=connecting shells=device_shells
+        sshconfig=ssh_config taker=output_stream trust=host_key_policy unit_pace=restart_rate wrapper=ssh_wrapper
+    """,
+    ("nix", "nix"): """
+        anywhere=nixos_anywhere bootentries=boot_entries bootparts=boot_parts ending=output_tail extrafiles=extra_files
+        failrules=failure_rules fallback=fallback_entries fleet=fleet_output history=system_history jsonlog=json_log
+        keyplaces=key_paths loader=boot_loader mirrors=raid_status networks=configured_nics placing=key_placement
+        printed=plain_output sitefiles=site_files turns=evaluation_queue
+    """,
+    ("nix.disks", "nix.disks"): "diskscript=disk_script groups=volume_groups kept=kept_disks room=layout_fit",
+    ("checks", "checks"): """
+        coming_back=automatic_restart found=result names=dns reach=reachability run=checklist services=boot_servers
+        watching=monitoring web=http_client
+    """,
+    ("report", "report"): """
+        advice=next_step_text brief=plan_summary decision=plan_details majority=lost_majority message=alert_message
+        pending=pending_plan plan=plan_steps standing=node_summary treatments=repair_steps usual=overdue
+    """,
+}
+"""Modules by old and new folder, written as in `_MOVES`. The tables above may lead to one of their old names."""
+
+
+def _renamed() -> dict[str, str]:
+    found = {}
+    for (old_folder, new_folder), words in _RENAMED.items():
+        for word in words.split():
+            old, _, new = word.partition("=")
+            found[f"plasmatui.{old_folder}.{old}"] = f"plasmatui.{new_folder}.{new or old}"
+    return found
+
+
 def _table() -> dict[str, str]:
     found = dict(_ELSEWHERE)
     for room, folders in (("plasmatui", _LOOSE), *((f"plasmatui.{room}", each) for room, each in _MOVES.items())):
@@ -320,7 +446,8 @@ def _table() -> dict[str, str]:
             for word in words.split():
                 old, _, new = word.partition("=")
                 found[f"{room}.{old}"] = f"{room}.{folder}.{new or old}"
-    return found
+    renamed = _renamed()
+    return {old: renamed.get(new, new) for old, new in found.items()} | renamed
 
 
 MOVED = _table()

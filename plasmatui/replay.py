@@ -18,11 +18,11 @@ from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
-from plasmatui.nix.ending import is_finished
 from plasmatui.nix.failures import LAST_LINES, find, find_ignored, find_unfinished
-from plasmatui.nix.fleet import Fleet
+from plasmatui.nix.fleet_output import Fleet
 from plasmatui.nix.lines import is_noise, shown
-from plasmatui.nix.printed import printed_lines
+from plasmatui.nix.output_tail import is_finished
+from plasmatui.nix.plain_output import printed_lines
 from plasmatui.nix.progress import AnywhereProgress
 from plasmatui.watch.bundle.bundle import INSTALLATIONS, Bundle, BundleError, BundleFile, read_bundle
 from plasmatui.watch.bundle.replay import replay_bundle

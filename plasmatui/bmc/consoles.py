@@ -11,9 +11,9 @@ from typing import Final, Protocol
 
 import msgspec
 
-from plasmatui.bmc.alarm import Alarm
 from plasmatui.bmc.controller import Backoff, BmcError, Console
 from plasmatui.bmc.fleet import Fleet
+from plasmatui.bmc.wakeup import Alarm
 from plasmatui.model.event import ConsoleChanged, Event
 from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power

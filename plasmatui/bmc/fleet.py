@@ -13,7 +13,7 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
 from plasmatui.bmc.fleet_controller import FleetController
-from plasmatui.bmc.member import Clock, FleetOptions, Member
+from plasmatui.bmc.fleet_member import Clock, FleetOptions, Member
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.event import Event

@@ -11,7 +11,7 @@ from typing import TypeVar
 from plasmatui.base import sent
 from plasmatui.bmc import retries
 from plasmatui.bmc.controller import BmcError, Console
-from plasmatui.bmc.member import REFUSED, Clock, Member
+from plasmatui.bmc.fleet_member import REFUSED, Clock, Member
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity

@@ -9,7 +9,7 @@ from typing import Final
 
 from plasmatui.checks.bmcs import asked
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.model.bios import SECURE_BOOT, Bios, same_value
 

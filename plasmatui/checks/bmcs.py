@@ -6,9 +6,9 @@ import asyncio
 import re
 
 from plasmatui.bmc.controller import target_of
-from plasmatui.bmc.protocols import console_key, other_keys
+from plasmatui.bmc.protocol_detection import console_key, other_keys
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, together
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, together
 from plasmatui.inventory.catalogue import VENDOR_LOGINS
 from plasmatui.inventory.secrets import SecretError
 from plasmatui.model.answers import NodeAnswer

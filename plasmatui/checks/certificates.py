@@ -11,8 +11,8 @@ from plasmatui.base.tls import REASONS, FingerprintError, unverified
 from plasmatui.certs.read import SOON, Certificate, CertificateError, missing_names, parse_der, read_file
 from plasmatui.certs.shown import shown_certificate
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.checks.http import reason_of
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.cluster.trust import Trust, TrustError
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.checks import CertificateSeen

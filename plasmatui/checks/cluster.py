@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.model.words import Health
 
 _NO_GROUP = "no profile runs a raft group"

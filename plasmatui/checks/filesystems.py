@@ -14,7 +14,7 @@ from plasmatui import units
 from plasmatui.model.command import Completed
 from plasmatui.model.health import DISK_FULL, FILE_SYSTEM_FAILED, DiskUsage
 from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
-from plasmatui.remote.apart import output_of, why_failed
+from plasmatui.remote.isolated_queries import output_of, why_failed
 from plasmatui.storage.mount_table import MOUNT, unescape
 from plasmatui.storage.mount_table import MOUNTS_ARGV as MOUNTS_ARGV
 from plasmatui.storage.space import FULL_DISK as FULL_DISK

@@ -15,7 +15,7 @@ from pathlib import Path
 from plasmatui import units
 from plasmatui.base import process
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory
 from plasmatui.model.boot import SourceState
 from plasmatui.model.command import CommandError

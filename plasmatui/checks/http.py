@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.checks.host import http_unit
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.pxe.images.choice import published_name
 from plasmatui.pxe.preflight.loader import is_kernel
 from plasmatui.pxe.render.netboot import NetbootError, parse_netboot
@@ -20,7 +20,7 @@ from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES, SCRIPT, Site, Site
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
-    from plasmatui.checks.web import Head, Part, WebError
+    from plasmatui.checks.http_client import Head, Part, WebError
 
 CLOCK_MOST = 5.0
 """Seconds that clocks may differ. Raft and certificates tolerate more, but the order of log lines does not."""
@@ -44,13 +44,13 @@ async def _head(context: Context, path: str) -> Head | Found:
     """Send HEAD for a path below the HTTP root. Any status other than 200 is a finding."""
 
     async def ask() -> Head | Found:
-        from plasmatui.checks import web
+        from plasmatui.checks import http_client
 
         site = _site(context)
-        async with web.make_client() as client:
+        async with http_client.make_client() as client:
             try:
-                answer = await web.head(client, f"{site.plain_url}/{path}")
-            except web.WebError as error:
+                answer = await http_client.head(client, f"{site.plain_url}/{path}")
+            except http_client.WebError as error:
                 return _unanswered(context, path, error)
         if answer.status == 200:
             return answer
@@ -63,14 +63,16 @@ async def _first(context: Context, path: str) -> Part | Found:
     """Return the first bytes of a file, or a whole script."""
 
     async def ask() -> Part | Found:
-        from plasmatui.checks import web
+        from plasmatui.checks import http_client
 
         script = path.endswith(".ipxe")
-        async with web.make_client() as client:
+        async with http_client.make_client() as client:
             try:
                 url = f"{_site(context).plain_url}/{path}"
-                return await web.first(client, url, web.TEXT_MOST if script else web.FIRST, ranged=not script)
-            except web.WebError as error:
+                return await http_client.first(
+                    client, url, http_client.TEXT_MOST if script else http_client.FIRST, ranged=not script
+                )
+            except http_client.WebError as error:
                 return _unanswered(context, path, error)
 
     return await context.once(f"first {path}", ask)
@@ -133,17 +135,17 @@ async def boot_service(context: Context) -> Found:
 
 async def boot_service_health(context: Context) -> Found:
     """Return the health that the boot service reports (docs/boot/boot-service.md)."""
-    from plasmatui.checks import web
+    from plasmatui.checks import http_client
 
     connected = await boot_service(context)
     if connected.state is not OK:
         return connected
     place = context.inventory.pxe.boot_service
     place = f"127.0.0.1{place}" if place.startswith(":") else place
-    async with web.make_client() as client:
+    async with http_client.make_client() as client:
         try:
-            part = await web.first(client, f"http://{place}/health", web.TEXT_MOST, ranged=False)
-        except web.WebError as error:
+            part = await http_client.first(client, f"http://{place}/health", http_client.TEXT_MOST, ranged=False)
+        except http_client.WebError as error:
             return Found(FAILED, f"http://{place}/health: {error}", "systemctl status plasmatui-serve")
     try:
         health = json.loads(part.data)

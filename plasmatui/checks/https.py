@@ -8,7 +8,7 @@ from typing import Final
 
 from plasmatui.base.tls import unverified
 from plasmatui.certs.read import CertificateError, parse_der
-from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found
 from plasmatui.pxe.service.tls import ipxe_objections
 from plasmatui.text import clean_line
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, Found, skipped, together
+from plasmatui.checks.result import FAILED, OK, Found, skipped, together
 
 _UNCONFIRMED = "no node has a BMC and a running system that both report a UUID or serial number"
 

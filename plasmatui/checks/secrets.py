@@ -11,7 +11,7 @@ from pathlib import Path
 from plasmatui.certs.read import CertificateError, key_fits, leads_to, missing_names, read_file
 from plasmatui.checks.certificates import ends
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, WARNING, Found, skipped, together
+from plasmatui.checks.result import FAILED, OK, WARNING, Found, skipped, together
 from plasmatui.inventory.inventory import Inventory
 
 NO_SECRETS = "the inventory names no secrets (secrets)"

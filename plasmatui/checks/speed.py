@@ -10,8 +10,8 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, skipped
-from plasmatui.checks.reach import Port, probe, voters_of
+from plasmatui.checks.reachability import Port, probe, voters_of
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.model.command import CommandError
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from plasmatui import units
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.checks.http import judged_clock
+from plasmatui.checks.result import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
 
@@ -140,7 +140,7 @@ def _key_file(given: str) -> Found:
 async def host_keys(context: Context) -> Found:
     """Check the host keys of running nodes: in the engine's file for systems that it installed, in known_hosts for
     others."""
-    from plasmatui.remote.knownhosts import KnownHosts, default_known_hosts
+    from plasmatui.remote.known_hosts import KnownHosts, default_known_hosts
     from plasmatui.remote.target import NoAddressError, Role
 
     names = context.running

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, SKIPPED, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.checks.host import listens, tftp_unit
+from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.pxe.preflight import loader
 from plasmatui.pxe.preflight.tftp import LIMIT, Fetched, TftpError, fetch
 

@@ -10,10 +10,10 @@ from plasmatui.checks import filesystems
 from plasmatui.checks.context import Context
 from plasmatui.checks.cpu_memory import ARC_STATS, parse_memory
 from plasmatui.checks.filesystems import FULL_DISK as FULL_DISK  # released under this module
-from plasmatui.checks.found import OK, UNKNOWN, WARNING, Found, skipped, together
+from plasmatui.checks.result import OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.model.command import CommandError
 from plasmatui.model.health import DiskUsage, NodeUsage
-from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.remote.isolated_queries import ask_apart, output_of
 from plasmatui.storage import zfs
 
 if TYPE_CHECKING:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from plasmatui.engine.ports import Keeper
+from plasmatui.engine.interfaces import Keeper
 from plasmatui.engine.server.requests import Bmcs
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.event import Event
-from plasmatui.operations.runner.ports import Machines
+from plasmatui.operations.runner.interfaces import Machines
 
 
 class Backend(Machines, Bmcs, Protocol):

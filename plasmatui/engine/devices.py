@@ -15,7 +15,7 @@ from plasmatui.bmc.consoles import BmcLine, ConsoleKeeper, Line, PoweredLine
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, OnFlags, target_of
 from plasmatui.bmc.fleet import Answer, Fleet
 from plasmatui.engine.backend import Backend
-from plasmatui.engine.ports import Keeper
+from plasmatui.engine.interfaces import Keeper
 from plasmatui.inventory.inventory import BmcConsole, Inventory, Ssh
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.sections.bmcs import jump_host
@@ -38,7 +38,7 @@ def line_of(node: str, console: BmcConsole, ssh: Ssh) -> Line:
         return ProgramLine(node, console.command)
     if console.kind == "ssh":
         from plasmatui.bmc.lines.shell import ShellLine
-        from plasmatui.remote.shells import Login, open_shell
+        from plasmatui.remote.device_shells import Login, open_shell
 
         login = Login(console.address, console.port or 22, console.username, console.host_key, console.legacy)
         return ShellLine(node, console, partial(open_shell, login, ssh))
@@ -63,7 +63,7 @@ class ControllerMaker:
 
     def __call__(self, target: BmcTarget) -> Controller:
         if target.power is not None:
-            from plasmatui.bmc.programs import ProgramPower
+            from plasmatui.bmc.power_programs import ProgramPower
 
             bmc = self(replace(target, power=None)) if target.address else None
             return ProgramPower(target, target.power, bmc)

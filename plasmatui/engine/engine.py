@@ -14,46 +14,47 @@ import msgspec
 
 from plasmatui import __version__
 from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordinator
+from plasmatui.engine.active_inventory import UsedInventory
+from plasmatui.engine.alerts.failed_start import LastHook
+from plasmatui.engine.alerts.notifier import Notifier
 from plasmatui.engine.backend import Backend, MakeBackend
-from plasmatui.engine.boots.watch import WatchHub
+from plasmatui.engine.boots.boot_watch import WatchHub
 from plasmatui.engine.consoles.consoles import ConsoleHub
-from plasmatui.engine.health.checks import ChecksRequests
-from plasmatui.engine.health.for_operations import MonitoringForOperations
-from plasmatui.engine.health.guard import QuorumGuard
-from plasmatui.engine.health.hardware import HardwareWatch
-from plasmatui.engine.health.health import HealthWatch
-from plasmatui.engine.health.silencing import Silencing
-from plasmatui.engine.health.system_looks import SystemLooks
-from plasmatui.engine.health.systems import Systems
-from plasmatui.engine.health.undeclared import UndeclaredMembers
+from plasmatui.engine.health.checklist_requests import ChecksRequests
+from plasmatui.engine.health.connections import Systems
+from plasmatui.engine.health.hardware_monitor import HardwareWatch
+from plasmatui.engine.health.ignored_sensors import Silencing
+from plasmatui.engine.health.monitoring_for_operations import MonitoringForOperations
+from plasmatui.engine.health.quorum_guard import QuorumGuard
+from plasmatui.engine.health.service_monitor import HealthWatch
+from plasmatui.engine.health.system_monitor import SystemLooks
+from plasmatui.engine.health.undeclared_clusters import UndeclaredMembers
 from plasmatui.engine.health.why_off import WhyOffWatch
-from plasmatui.engine.health.workloads import WorkloadWatch
-from plasmatui.engine.identity.belongings import Belongings
-from plasmatui.engine.identity.known import KnownMachines
+from plasmatui.engine.health.workload_monitor import WorkloadWatch
+from plasmatui.engine.identity.identity_reader import Survey
+from plasmatui.engine.identity.known_machines import KnownMachines
 from plasmatui.engine.identity.node_files import NodeFiles
-from plasmatui.engine.identity.survey import Survey
-from plasmatui.engine.operations.amendments import Amendments
-from plasmatui.engine.operations.failed import FailedOperations
-from plasmatui.engine.operations.ledger import JournalLedger
+from plasmatui.engine.identity.rename_tracker import Belongings
+from plasmatui.engine.operations.failed_operations import FailedOperations
+from plasmatui.engine.operations.frozen_entries import OrderedNodes
+from plasmatui.engine.operations.incompatible_operations import Withheld
+from plasmatui.engine.operations.inventory_changes import Amendments
 from plasmatui.engine.operations.lifecycles import Lifecycles
-from plasmatui.engine.operations.ordered import OrderedNodes
-from plasmatui.engine.operations.pending import PendingPlans
+from plasmatui.engine.operations.pending_plans import PendingPlans
 from plasmatui.engine.operations.plan_checks import PlanChecks
+from plasmatui.engine.operations.recorder import JournalLedger
 from plasmatui.engine.operations.step_logs import OperationLogs, tidy
-from plasmatui.engine.operations.withheld import Withheld
 from plasmatui.engine.process.description import Description
 from plasmatui.engine.process.idleness import Idleness
-from plasmatui.engine.process.last_hook import LastHook
-from plasmatui.engine.process.log_server import LogForwarder
+from plasmatui.engine.process.loop_meter import Meter
 from plasmatui.engine.process.lost_journal import LostJournal, emptied
 from plasmatui.engine.process.memory import return_memory
-from plasmatui.engine.process.meter import Meter
 from plasmatui.engine.process.metrics_port import MetricsPort
-from plasmatui.engine.process.notifier import Notifier
+from plasmatui.engine.process.other_engines import engine_id, other_engine
 from plasmatui.engine.process.previous_engine import PreviousEngine
 from plasmatui.engine.process.process import EngineStartError, notify, watchdog_interval
-from plasmatui.engine.process.rivals import engine_id, other_engine
-from plasmatui.engine.process.standstill import Standstills
+from plasmatui.engine.process.suspension import Standstills
+from plasmatui.engine.process.syslog_forwarder import LogForwarder
 from plasmatui.engine.process.tasks import Tasks
 from plasmatui.engine.pxe import PxeRequests, boot_servers_notice
 from plasmatui.engine.remote_commands import RemoteCommands
@@ -61,19 +62,18 @@ from plasmatui.engine.router_addresses import with_router_addresses
 from plasmatui.engine.server.access import Gatekeeper
 from plasmatui.engine.server.requests import RequestHandler
 from plasmatui.engine.server.server import Server
-from plasmatui.engine.server.sharing import Sharing
+from plasmatui.engine.server.shared_socket import Sharing
 from plasmatui.engine.shells import ShellRequests
-from plasmatui.engine.state.batch import KEPT_EVENTS
-from plasmatui.engine.state.installed import InstalledSystems
-from plasmatui.engine.state.marks import MarkRequests
+from plasmatui.engine.state.change_batch import KEPT_EVENTS
+from plasmatui.engine.state.installed_systems import InstalledSystems
 from plasmatui.engine.state.monitored_time import MonitoredTime
+from plasmatui.engine.state.notes_and_locks import MarkRequests
 from plasmatui.engine.state.past import PastRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.engine.team.consoles import TeamConsoles
-from plasmatui.engine.team.facts import TeamFacts
+from plasmatui.engine.team.shared_facts import TeamFacts
 from plasmatui.engine.team.shared_store import open_shared_store
-from plasmatui.engine.trace.keeper import TraceKeeper
-from plasmatui.engine.used_inventory import UsedInventory
+from plasmatui.engine.trace.recent_exchanges import TraceKeeper
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.masked import mask_all, mask_unnamed
 from plasmatui.journal.boots import BootJournal
@@ -89,9 +89,9 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin, Pace
 from plasmatui.model.rows import KEPT_OPERATIONS
 from plasmatui.model.words import Lifecycle, Power
+from plasmatui.operations.runner.node_in_use import SERVED, times_served
 from plasmatui.operations.runner.runner import Runner
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.usage import SERVED, times_served
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError
 from plasmatui.remote.fence import fenced
 from plasmatui.workloads.guard import WorkloadGuard

@@ -11,10 +11,10 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from plasmatui.engine.boots.boots import BootWatch
+from plasmatui.engine.boots.boot_tracker import BootWatch
 from plasmatui.engine.bundle.redact import Redactor
-from plasmatui.engine.health.checks import ChecksRequests, import_rooms
-from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.health.checklist_requests import ChecksRequests, import_rooms
+from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.server.shared_answers import Shared
 from plasmatui.engine.state.store import Store
@@ -77,7 +77,7 @@ class PxeRequests:
 
     async def _look_services(self) -> wire.PxeServices:
         await asyncio.to_thread(import_rooms)
-        from plasmatui.checks.services import services
+        from plasmatui.checks.boot_servers import services
 
         context = self._checks.context()
         try:

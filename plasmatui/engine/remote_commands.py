@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.engine.command_audit import MAX_COMMAND, CommandAudit, as_one_line
 from plasmatui.engine.command_input import SharedInput
-from plasmatui.engine.ports import ProblemError, known_nodes
+from plasmatui.engine.interfaces import ProblemError, known_nodes
 from plasmatui.engine.server.session import Session
-from plasmatui.engine.state.marks import MarkRequests
+from plasmatui.engine.state.notes_and_locks import MarkRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, ProgramTimeoutError

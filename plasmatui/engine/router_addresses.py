@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from plasmatui.engine.health.raised import Raised
+from plasmatui.engine.health.raised_findings import Raised
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import BUILTIN, Inventory
 from plasmatui.model.findings import FINDINGS

@@ -10,9 +10,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from plasmatui.engine.command_audit import CommandAudit
-from plasmatui.engine.ports import ProblemError, known_nodes
+from plasmatui.engine.interfaces import ProblemError, known_nodes
 from plasmatui.engine.server.session import Session
-from plasmatui.engine.state.marks import MarkRequests
+from plasmatui.engine.state.notes_and_locks import MarkRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
@@ -81,7 +81,7 @@ class ShellRequests:
     ) -> tuple[str, ...]:
         """Return the command line. `guest`: another Unix user, who can read neither our key nor our host keys, and
         logs in with a key of their own."""
-        from plasmatui.remote.command import ssh_command
+        from plasmatui.remote.ssh_command import ssh_command
         from plasmatui.remote.target import target_of
 
         inventory = self._inventory()
@@ -102,9 +102,9 @@ class ShellRequests:
     async def _installer(self, node: str, guest: bool) -> tuple[str, ...]:
         """Connect first and pass ssh(1) the host key with the right fingerprint, because ssh does not accept
         fingerprints."""
-        from plasmatui.remote.hostkeys import Fingerprint
+        from plasmatui.remote.console_fingerprints import Fingerprint
+        from plasmatui.remote.host_key_policy import Pinned
         from plasmatui.remote.target import Role
-        from plasmatui.remote.trust import Pinned
 
         inventory, hosts = self._inventory(), self._hosts()
         target = await self._hosts().target(node, Role.INSTALLER)

@@ -19,7 +19,7 @@ from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.inventory.openings import client_ports, is_store, peer_ports, service_address
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.sections.nodes import Places
-from plasmatui.remote.sshconfig import SshConfig
+from plasmatui.remote.ssh_config import SshConfig
 from plasmatui.remote.target import Role, target_of
 from plasmatui.remote.target_settings import jump_of, settings_of
 

@@ -27,7 +27,7 @@ from plasmatui.nix.evaluation import Finder, evaluate, options_function
 from plasmatui.nix.flake import Location
 from plasmatui.nix.images import PREFIX
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
-from plasmatui.remote.opener import Opener
+from plasmatui.remote.connecting import Opener
 from plasmatui.remote.target import Role, Target, split_host
 
 T = TypeVar("T")

@@ -5,7 +5,7 @@ each folder gives the entries their type.
 |---|---|
 | `findings/` | `model/catalogue.py` |
 | `console/` | `watch/console/rulebook.py` |
-| `nix/` | `nix/failrules.py` |
+| `nix/` | `nix/failure_rules.py` |
 | `guesses.yaml` | `suspicion.py` |
 | `formats.yaml` | `log_formats` |
 | `topics.yaml`, `moved_sections.yaml` | `base/pages.py` |

@@ -1,4 +1,4 @@
-"""What a node should be doing now. `engine/health/expected.py` derives it, and `NodeState` carries it."""
+"""What a node should be doing now. `engine/health/expected_state.py` derives it, and `NodeState` carries it."""
 
 from enum import Enum
 

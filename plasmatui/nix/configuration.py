@@ -11,14 +11,14 @@ from typing import Annotated, Any, Final
 import msgspec
 
 from plasmatui.inventory.catalogue import SERVICES
-from plasmatui.nix import derivations, hidden_networks, keyplaces, reachability
-from plasmatui.nix import networks as nix_networks
+from plasmatui.nix import configured_nics as nix_networks
+from plasmatui.nix import derivations, hidden_networks, key_paths, reachability
+from plasmatui.nix.configured_nics import Networks
 from plasmatui.nix.disks import layout, pools
-from plasmatui.nix.disks.diskscript import asks, keys_in
+from plasmatui.nix.disks.disk_script import asks, keys_in
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.evaluation import options_function
 from plasmatui.nix.flake import JSON_LOG, Location, apply_argv
-from plasmatui.nix.networks import Networks
 from plasmatui.nix.tools import OutputError
 
 SECRETS_AT: Final = "/etc/nixos/secrets/"
@@ -81,7 +81,7 @@ class Configuration(msgspec.Struct, frozen=True):
         modules: drivers of the initrd; none when not known.
         loader: "systemd-boot", "grub" for both kinds of firmware, "grub-efi", "grub-bios"; "" for others.
         kernel: the version of its Linux; "" when not known.
-        options: the values of `keyplaces.OPTIONS` and `hidden_networks.OPTIONS`.
+        options: the values of `key_paths.OPTIONS` and `hidden_networks.OPTIONS`.
         networks: None if it may set up any network card.
         access: its network and its sshd; None when not known.
         has_efibootmgr: it installs that program, or has a boot loader whose installation needs it.
@@ -125,9 +125,9 @@ class Configuration(msgspec.Struct, frozen=True):
         return self.layout.has_luks or bool(self.disk_keys())
 
     @property
-    def places(self) -> keyplaces.KeyPlaces:
+    def places(self) -> key_paths.KeyPlaces:
         """Where the system reads its keys."""
-        return keyplaces.read_places(self.options)
+        return key_paths.read_places(self.options)
 
     @property
     def asks(self) -> bool:
@@ -148,7 +148,7 @@ def configuration_argv(nix: str, at: Location, services: Iterable[str], *, syste
     With `system`, the whole system is evaluated too, so that its build needs no evaluation of its own."""
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
     apply = _APPLY.replace("LAYOUT", layout.APPLY).replace("NAMES", names).replace("POOLS", pools.APPLY)
-    apply = apply.replace("OPTIONS", options_function((*keyplaces.OPTIONS, *hidden_networks.OPTIONS)))
+    apply = apply.replace("OPTIONS", options_function((*key_paths.OPTIONS, *hidden_networks.OPTIONS)))
     apply = apply.replace("NETWORKS", nix_networks.APPLY).replace("ACCESS", reachability.APPLY)
     return (*apply_argv(nix, at, apply + _SYSTEM), *JSON_LOG) if system else apply_argv(nix, at, apply)
 

@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 
 from plasmatui import units
-from plasmatui.nix.jsonlog import BuildLog
+from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.lines import LineSplitter, shown
 
 SPAN: Final = 10.0

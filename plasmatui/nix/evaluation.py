@@ -12,10 +12,10 @@ from typing import Final
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
+from plasmatui.nix.evaluation_queue import Show, evaluations
 from plasmatui.nix.flake import Location
 from plasmatui.nix.programs import Ran, run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
-from plasmatui.nix.turns import Show, evaluations
 
 LIMIT: Final = 600.0
 """Seconds for evaluating a configuration. Large ones take minutes."""

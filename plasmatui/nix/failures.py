@@ -17,10 +17,10 @@ from plasmatui.knowledge.suspicion import message as without_stamp
 from plasmatui.knowledge.words import compiled
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.words import Stage
-from plasmatui.nix import ending
-from plasmatui.nix.ending import ERROR, SOFT_ERROR, WENT_ON, Ending
-from plasmatui.nix.failrules import all_rules, rules_by_file
-from plasmatui.nix.printed import STAMP, printed_lines
+from plasmatui.nix import output_tail
+from plasmatui.nix.failure_rules import all_rules, rules_by_file
+from plasmatui.nix.output_tail import ERROR, SOFT_ERROR, WENT_ON, Ending
+from plasmatui.nix.plain_output import STAMP, printed_lines
 from plasmatui.nix.programs import KILLED
 from plasmatui.nix.rules.rule import Place, Rule, Source
 
@@ -91,7 +91,7 @@ def explain(code: int | None, output: bytes | str, stage: Stage | Place | None =
         output: the end of stdout and stderr, merged; nix's internal-json is converted to text.
         stage: current stage of an installation; None for work on this host, or if only the output shows it.
     """
-    end = ending.read(lines_of(output), stage)
+    end = output_tail.read(lines_of(output), stage)
     return _after_going_back(end, _explain(end, code, stage))
 
 
@@ -101,7 +101,7 @@ def _explain(end: Ending, code: int | None, stage: Stage | Place | None) -> Fail
         return found
     finding, what = _part(end)
     if code in KILLED:
-        return _by_rules(ending.read(("Killed",), stage)) or Failure(finding, f"{what} was ended by force")
+        return _by_rules(output_tail.read(("Killed",), stage)) or Failure(finding, f"{what} was ended by force")
     ended = "did not end in time" if code is None else f"ended with code {code}"
     at = _reason(end, end.telling)
     if at is None:
@@ -112,7 +112,7 @@ def _explain(end: Ending, code: int | None, stage: Stage | Place | None) -> Fail
 def find(lines: Sequence[str], stage: Stage | None) -> Failure | None:
     """Explain why an output without a known exit code ended. Return None if it may still continue, or was
     successful."""
-    end = ending.read_foreign(lines, stage)
+    end = output_tail.read_foreign(lines, stage)
     found = _by_rules(end)
     if found is not None:
         return _after_going_back(end, found)
@@ -136,7 +136,7 @@ def _after_going_back(end: Ending, failure: Failure) -> Failure:
 
 def find_unfinished(lines: Sequence[str], stage: Stage | None) -> Failure | None:
     """Return the most suspicious lines of an output that just ends, or None if its last step has none."""
-    end = ending.read(lines, stage)
+    end = output_tail.read(lines, stage)
     # Programs warn while they retry, which explains a hang, though no failure.
     retries = [(at, lines[at]) for at in range(end.begin, len(lines)) if "retrying" in lines[at].lower()]
     suspects = (*end.suspects(), *(at for at, _ in suspicious(retries)))
@@ -156,14 +156,14 @@ def find_unfinished(lines: Sequence[str], stage: Stage | None) -> Failure | None
 
 def is_known(lines: Sequence[str]) -> bool:
     """Whether a rule explains these lines, which may be a piece of an output without its beginning."""
-    end = ending.read(lines, None)
+    end = output_tail.read(lines, None)
     found = _by_rules(end, (rule for rule in all_rules() if not rule.retried and not rule.places))
     return found is not None and not re.match(STAMP, found.evidence[0])  # a line of some other program's log
 
 
 def find_ignored(lines: Sequence[str]) -> Failure | None:
     """Explain why there is no boot loader although the program reported success. Return None if there is one."""
-    end = ending.boot_loader(lines)
+    end = output_tail.boot_loader(lines)
     gave_up = any(_GAVE_UP.search(line) for line in end.lines[end.begin :])
     return _by_rules(end, rules_by_file()["bootloader"]) if gave_up else None
 

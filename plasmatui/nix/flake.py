@@ -285,7 +285,7 @@ def copy_argv(nix: str, paths: Sequence[str], host: str, *, substitute: bool = T
 
 def copy_environment(environ: Mapping[str, str], *, front: str, path: str) -> dict[str, str]:
     """Return the environment for programs that start ssh. `front` is the directory of the wrapper that knows the way to
-    the node (`remote.wrapper`), `path` the rest of PATH."""
+    the node (`remote.ssh_wrapper`), `path` the rest of PATH."""
     return {**environ, "PATH": f"{front}{os.pathsep}{path}", "NIX_SSHOPTS": ""}
 
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from plasmatui.nix.bootentries import BootEntry
+from plasmatui.nix.boot_entries import BootEntry
 
 MENU: Final = "/boot/grub/grub.cfg"
 ENVIRONMENT: Final = "/boot/grub/grubenv"

@@ -15,11 +15,11 @@ from pathlib import Path
 from typing import Final, TextIO
 
 from plasmatui.nix import flake
+from plasmatui.nix.evaluation_queue import evaluations
 from plasmatui.nix.failures import explain
-from plasmatui.nix.jsonlog import BuildLog, BuildProgress
+from plasmatui.nix.json_log import BuildLog, BuildProgress
 from plasmatui.nix.programs import Ran, run_local
 from plasmatui.nix.tools import OutputError
-from plasmatui.nix.turns import evaluations
 
 PREFIX: Final = "netboot-"
 ATTRIBUTES: Final = ("toplevel", "kernel", "netbootRamdisk", "netbootIpxeScript")

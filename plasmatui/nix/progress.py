@@ -13,7 +13,7 @@ import msgspec
 
 from plasmatui.model.words import Stage
 from plasmatui.nix.lines import LineSplitter, is_noise, shown
-from plasmatui.nix.printed import plain
+from plasmatui.nix.plain_output import plain
 
 LONGEST: Final = 1 << 16
 

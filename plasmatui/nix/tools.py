@@ -12,7 +12,7 @@ from typing import Final
 from plasmatui.base.proxies import mask_proxy_passwords
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
-from plasmatui.nix.turns import HEAP, free_memory, has_room_for_heap
+from plasmatui.nix.evaluation_queue import HEAP, free_memory, has_room_for_heap
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises
 

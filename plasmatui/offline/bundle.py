@@ -11,7 +11,7 @@ from plasmatui.engine.bundle.diagnostics import with_stored
 from plasmatui.engine.bundle.evidence import BEFORE, DAY, operations_of, prints_of, withheld_from
 from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.engine.operations.step_logs import OperationLogs
-from plasmatui.engine.trace import quotations
+from plasmatui.engine.trace import private_texts
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
@@ -36,7 +36,7 @@ async def stored_bundle(
         nodes = tuple(row.node for row in found[0].nodes if row.node in inventory.nodes)
         since = since or found[0].begin - BEFORE
     since = since or time.time() - DAY
-    known_since = quotations.load(paths.state)
+    known_since = private_texts.load(paths.state)
     operations = await operations_of(journal, nodes, since, known_since) if journal else ()
     content = BundleContent(
         nodes=tuple(inventory.nodes[node] for node in nodes),

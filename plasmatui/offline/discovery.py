@@ -9,10 +9,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from plasmatui.bmc import protocols
+from plasmatui.bmc import protocol_detection
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
 from plasmatui.bmc.ipmi.controller import IpmiController
-from plasmatui.bmc.protocols import RedfishService
+from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.bmc.redfish.certificates import Shown as Shown
 from plasmatui.bmc.redfish.certificates import fetch
 from plasmatui.bmc.redfish.controller import RedfishController
@@ -144,7 +144,7 @@ async def _redfish_address(place: Place, ports: Mapping[str, int]) -> str:
     """Return the address of a host name, if Redfish answers there. An iDRAC refuses unknown names with HTTP 400."""
     with contextlib.suppress(NetworkError):
         for address in await asyncio.to_thread(resolve, place.host) if place.named and place.driver != "ipmi" else ():
-            if address != place.host and await protocols.redfish(address, place.port or ports["redfish"]):
+            if address != place.host and await protocol_detection.redfish(address, place.port or ports["redfish"]):
                 return address
     return ""
 
@@ -154,19 +154,19 @@ async def _probe(place: Place, ports: Mapping[str, int]) -> Found | None:
     host, at = place.host, place.port or ports["redfish"]
     ipmi_port = ports["ipmi"] if place.driver == "redfish" else place.port or ports["ipmi"]
     if place.driver == "ipmi":
-        return Found(host, True, None, ipmi_port) if await protocols.ipmi(host, ipmi_port) else None
+        return Found(host, True, None, ipmi_port) if await protocol_detection.ipmi(host, ipmi_port) else None
     ipmi, redfish, announced = await asyncio.gather(
-        protocols.ipmi(host, ipmi_port),
-        protocols.redfish(host, at),
-        protocols.announced(host, ports["ssdp"]) if place.port is None else asyncio.sleep(0, None),
+        protocol_detection.ipmi(host, ipmi_port),
+        protocol_detection.redfish(host, at),
+        protocol_detection.announced(host, ports["ssdp"]) if place.port is None else asyncio.sleep(0, None),
     )
     if redfish is None and announced not in (None, at):
         at = announced
-        redfish = await protocols.redfish(host, at)
+        redfish = await protocol_detection.redfish(host, at)
     if redfish is None or (place.needs_tls and redfish.key == "tls: false"):
         return Found(host, True, None, ipmi_port) if ipmi and not place.driver else None
     if not ipmi and ipmi_port != ports["ipmi"]:  # its console needs IPMI
-        ipmi = await protocols.ipmi(host, ipmi_port := ports["ipmi"])
+        ipmi = await protocol_detection.ipmi(host, ipmi_port := ports["ipmi"])
     shown = await fetch(host, at) if redfish.key != "tls: false" else None
     pin = shown.fingerprint if shown and not shown.trusted else ""
     return replace(_described(Found(host, ipmi, redfish, at)), pin=pin, system=place.system, ipmi_port=ipmi_port)

@@ -28,7 +28,7 @@ from plasmatui.pxe.images.publishing import locked
 from plasmatui.pxe.images.store import BUILD, INITRD, KERNEL, SCRIPT, BuildRecord, StoreError, profile_name
 
 AT_ONCE = 2
-"""Images that are built at the same time. `nix.turns` lets only one run where memory is short."""
+"""Images that are built at the same time. `nix.evaluation_queue` lets only one run where memory is short."""
 
 Progress = Callable[[str, float | None], None]
 """Callback with the current activity and its percentage, None if it is not known."""

@@ -18,7 +18,7 @@ from plasmatui.knowledge import log_formats
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.catalogue import Entry
 from plasmatui.nix.failures import LAST_LINES, is_known, lines_of
-from plasmatui.nix.fleet import FLEETS, kind_of, nodes_in
+from plasmatui.nix.fleet_output import FLEETS, kind_of, nodes_in
 from plasmatui.replay import join_installations
 from plasmatui.units import first_few
 from plasmatui.watch.bundle.brought import gather

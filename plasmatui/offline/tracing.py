@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from plasmatui.engine.trace.masked import exchange_of
+from plasmatui.engine.trace.masking import exchange_of
 from plasmatui.model.exchange import Exchange
 from plasmatui.trace import recording
 

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, Proto
 
 from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.step import with_phases
-from plasmatui.operations.runner.ports import Absence, Judgement
+from plasmatui.operations.runner.interfaces import Absence, Judgement
 
 if TYPE_CHECKING:
-    from plasmatui.operations.runner.site import Site
+    from plasmatui.operations.runner.site_access import Site
 
 
 class Leaves(Enum):
@@ -102,7 +102,7 @@ class Kind:
 
 
 KINDS: dict[type, Kind] = {}
-"""How each order is run, once its module is imported: see `operations/kinds.py`."""
+"""How each order is run, once its module is imported: see `operations/kind_registry.py`."""
 
 Act = TypeVar("Act", bound=Callable[..., Awaitable[None]])
 Properties = ParamSpec("Properties")

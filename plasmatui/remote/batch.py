@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
 from plasmatui.remote.answers import NoAnswerError, has_gap, is_silent, until_answered
-from plasmatui.remote.command import BatchScript
+from plasmatui.remote.ssh_command import BatchScript
 from plasmatui.text import last_lines
 from plasmatui.trace import traced
 

@@ -15,7 +15,7 @@ from plasmatui.base.quoting import for_login_shell
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError, CommandStream
 from plasmatui.remote.channel import CLOSE_LIMIT
-from plasmatui.remote.opener import AT_ONCE, CONNECT_LIMIT, KEEPALIVE, Opener
+from plasmatui.remote.connecting import AT_ONCE, CONNECT_LIMIT, KEEPALIVE, Opener
 from plasmatui.remote.target import host_target, split_host
 from plasmatui.text import clean_line, decode
 

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui.model.command import CommandError
-from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.remote.isolated_queries import ask_apart, output_of
 from plasmatui.remote.shutdowns import last_entry_argv
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import BOOT_ID, Identity, SystemFacts, SystemKind
 from plasmatui.paths import lock
 from plasmatui.remote.answers import errors_of, script, until_answered
-from plasmatui.remote.asking import ask
+from plasmatui.remote.retrying import ask
 from plasmatui.text import clean_line
 from plasmatui.trace import surprises
 

@@ -22,17 +22,17 @@ from plasmatui.model.facts import BOOT_ID as BOOT_ID  # released under this modu
 from plasmatui.remote import files
 from plasmatui.remote.answers import until_answered
 from plasmatui.remote.channel import Collected, Feed, Output, Running
-from plasmatui.remote.failures import ConnectError, Why
+from plasmatui.remote.connecting import Opener, Route, is_gone
+from plasmatui.remote.connection_errors import ConnectError, Why
 from plasmatui.remote.fence import OLD, SAID, guarded
-from plasmatui.remote.link import Link
-from plasmatui.remote.opener import Opener, Route, is_gone
+from plasmatui.remote.host_key_policy import AcceptNew, Trust
+from plasmatui.remote.output_stream import Sink, Taker
+from plasmatui.remote.shared_connection import Link
+from plasmatui.remote.ssh_wrapper import write_wrapper
 from plasmatui.remote.sudo import refusal, sudo_prefix
-from plasmatui.remote.taker import Sink, Taker
 from plasmatui.remote.target import Target
 from plasmatui.remote.tracing import traced_program
-from plasmatui.remote.trust import AcceptNew, Trust
 from plasmatui.remote.waiting import OnTry, wait_down, wait_up
-from plasmatui.remote.wrapper import write_wrapper
 from plasmatui.text import clean_line, decode, last_lines
 from plasmatui.trace import traced
 from plasmatui.trace.recording import withheld

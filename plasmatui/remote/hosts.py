@@ -9,14 +9,14 @@ from pathlib import Path
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
-from plasmatui.remote.failures import ConnectError, Why
+from plasmatui.remote.connecting import CONNECT_LIMIT, Opener
+from plasmatui.remote.connection_errors import ConnectError, Why
+from plasmatui.remote.console_fingerprints import Fingerprint, fingerprint_of
 from plasmatui.remote.host import Host
-from plasmatui.remote.hostkeys import Fingerprint, fingerprint_of
+from plasmatui.remote.host_key_policy import AcceptNew, Pinned, Strict, Trust
 from plasmatui.remote.installed_keys import HostKeyFile
-from plasmatui.remote.jumps import Jump
-from plasmatui.remote.opener import CONNECT_LIMIT, Opener
+from plasmatui.remote.jump_hosts import Jump
 from plasmatui.remote.target import Role, Target, host_target, kexec_target, target_of
-from plasmatui.remote.trust import AcceptNew, Pinned, Strict, Trust
 
 _KEXEC = "kexec"
 """Stands in place of a role for the installer at the address of the system."""

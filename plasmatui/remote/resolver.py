@@ -7,8 +7,8 @@ import shlex
 from dataclasses import replace
 from typing import Final
 
-from plasmatui.remote.failures import ConnectError, Why
-from plasmatui.remote.sshconfig import Settings, SshConfig, expand, expand_path, local_user
+from plasmatui.remote.connection_errors import ConnectError, Why
+from plasmatui.remote.ssh_config import Settings, SshConfig, expand, expand_path, local_user
 from plasmatui.remote.target import Role, Target, host_target
 from plasmatui.remote.target_settings import jump_of, settings_of
 

@@ -6,7 +6,7 @@ import re
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.remote.isolated_queries import ask_apart, output_of
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.model.command import CommandError
-from plasmatui.remote.sshconfig import Settings
+from plasmatui.remote.ssh_config import Settings
 
 
 class Role(enum.StrEnum):

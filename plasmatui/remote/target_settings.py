@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 from dataclasses import replace
 
-from plasmatui.remote.sshconfig import Settings, SshConfig
+from plasmatui.remote.ssh_config import Settings, SshConfig
 from plasmatui.remote.target import Role, Target
 
 

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from functools import lru_cache
 
 from plasmatui.remote.channel import Collected, Output
-from plasmatui.remote.command import BatchScript
+from plasmatui.remote.ssh_command import BatchScript
 from plasmatui.trace import traced
 from plasmatui.trace.recording import Record
 

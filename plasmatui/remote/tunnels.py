@@ -11,8 +11,8 @@ from pathlib import Path
 
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
-from plasmatui.remote.jumps import Jump
-from plasmatui.remote.opener import Opener
+from plasmatui.remote.connecting import Opener
+from plasmatui.remote.jump_hosts import Jump
 from plasmatui.remote.target import host_target
 
 _Key = tuple[str, str, int]

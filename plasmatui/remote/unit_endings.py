@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.remote.isolated_queries import ask_apart, output_of
 from plasmatui.remote.units import Unit, Units
 
 if TYPE_CHECKING:

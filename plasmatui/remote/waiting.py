@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol
 
 from plasmatui.model.command import CommandError, CommandFailedError
-from plasmatui.remote.failures import ConnectError, Why
+from plasmatui.remote.connection_errors import ConnectError, Why
 from plasmatui.remote.target import NoAddressError
 
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.5, 5.0

@@ -11,7 +11,7 @@ from plasmatui.model.words import Stage
 from plasmatui.report.finding import finding_lines, of_node
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.usual import slow
+from plasmatui.report.overdue import slow
 
 _STATES = {"done": ("ok", "ok"), "running": ("busy", "busy"), "failed": ("error", "error")}
 DONE = ("installer-up", "healthy")

@@ -63,8 +63,8 @@ from plasmatui.report.operation_steps import (
     while_running,
 )
 from plasmatui.report.outages import what_they_share
+from plasmatui.report.repair_steps import by_finding, once, remedy_of, treatment_of
 from plasmatui.report.switch_ports import last_known_ports
-from plasmatui.report.treatments import by_finding, once, remedy_of, treatment_of
 
 ELECTION: Final = 20.0
 """Seconds after a change of a raft group within which monitoring has read its members again."""

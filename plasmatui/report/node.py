@@ -9,9 +9,9 @@ from plasmatui.model.health import GroupState
 from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.report.conditions import Work
 from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.standing import standing
+from plasmatui.report.node_summary import standing
+from plasmatui.report.overdue import slow
 from plasmatui.report.systems import load_of, nixpkgs_date, revision_of, role_of
-from plasmatui.report.usual import slow
 
 HEADER = ("NODE", "POWER", "STATE", "TIME", "SYSTEM", "GEN", "ROLE", "LOAD", "FINDINGS", "DETAIL")
 """Columns of `plasmatui nodes`. The table of the Nodes view has the same; the longest text stands last here."""

@@ -21,7 +21,7 @@ from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.usual import is_late, slow
+from plasmatui.report.overdue import is_late, slow
 
 _STORE_PATH = re.compile(r"'?/nix/store/[0-9a-z]{32}-([^'\s]+)'?")
 

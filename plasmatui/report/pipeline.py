@@ -18,7 +18,7 @@ from plasmatui.report import glyphs
 from plasmatui.report import operation as report
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.usual import SLOW, is_late, slow
+from plasmatui.report.overdue import SLOW, is_late, slow
 
 _URGENCY: Final = {OperationState.HELD: 0, OperationState.FAILED: 1}
 _NAME: Final = 24

@@ -20,7 +20,7 @@ from plasmatui.inventory import values
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.nix.reproduced_network import Reproduced, reproduce
 from plasmatui.nix.running_network import NETWORK_ARGV, parse_network
-from plasmatui.remote.knownhosts import default_known_hosts
+from plasmatui.remote.known_hosts import default_known_hosts
 from plasmatui.setup.flake import SSH_TIMEOUT, Candidate, DisksError, read_candidates
 from plasmatui.setup.host import output_of
 from plasmatui.text import clean_line

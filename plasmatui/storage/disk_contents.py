@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui.model.disk_health import DiskHealth
-from plasmatui.nix import mirrors
-from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.nix import raid_status
+from plasmatui.remote.isolated_queries import ask_apart, output_of
 from plasmatui.storage.zfs import pool_survives
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
@@ -90,7 +90,7 @@ class Layout:
 
     def _uses(self, block: _Block, *, is_covered: bool | None) -> Iterator[tuple[str, bool | None]]:
         """Yield what lies on a block device, and whether it would outlive the disk."""
-        array = mirrors.md_without(self.mdstat, block.name)
+        array = raid_status.md_without(self.mdstat, block.name)
         if array is not None:
             is_covered = is_covered or array.survives
         if "_rimage_" in block.name:  # a leg of LVM's own RAID
@@ -118,7 +118,7 @@ class Layout:
 
 async def read_layout(host: Host, faulty: Sequence[DiskHealth]) -> Layout:
     """Read what is needed to describe these disks. Raises `CommandError`."""
-    listed, md = await ask_apart(host, (LSBLK_ARGV, mirrors.MD_ARGV))
+    listed, md = await ask_apart(host, (LSBLK_ARGV, raid_status.MD_ARGV))
     try:
         disks = msgspec.json.decode(output_of(listed), type=_Listing).blockdevices
     except (msgspec.DecodeError, RecursionError):

@@ -11,8 +11,8 @@ from typing import Final
 from plasmatui.model.command import Completed
 from plasmatui.model.health import DISK_FULL, MIRROR_DEGRADED
 from plasmatui.model.parts import ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
-from plasmatui.nix.mirrors import NOT_INSTALLED
-from plasmatui.remote.apart import output_of, why_failed
+from plasmatui.nix.raid_status import NOT_INSTALLED
+from plasmatui.remote.isolated_queries import output_of, why_failed
 from plasmatui.storage.space import is_full
 from plasmatui.text import clean_line
 

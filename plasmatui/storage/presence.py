@@ -9,9 +9,9 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import Completed
-from plasmatui.nix import mirrors
+from plasmatui.nix import raid_status
 from plasmatui.remote.answers import is_silent, until_answered
-from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.remote.isolated_queries import ask_apart, output_of
 from plasmatui.storage import zfs
 from plasmatui.storage.fstab import FstabEntry, parse_fstab
 from plasmatui.storage.mount_origin import ByHand, ask_mounted_by_hand
@@ -27,7 +27,7 @@ FSTAB_ARGV: Final = (
     "-c",
     f"test -e /run/systemd/container && echo '{_IN_CONTAINER}'; ! test -e /etc/fstab || cat /etc/fstab",
 )
-QUESTIONS: Final = (MOUNTS_ARGV, FSTAB_ARGV, mirrors.MD_ARGV, mirrors.LINKS_ARGV, zfs.POOLS_ARGV)
+QUESTIONS: Final = (MOUNTS_ARGV, FSTAB_ARGV, raid_status.MD_ARGV, raid_status.LINKS_ARGV, zfs.POOLS_ARGV)
 
 _MAX_PATHS: Final = 256
 _IMPORT_UNIT: Final = re.compile(r"zfs-import[-@](?!cache\.|scan\.)(.+)\.service")
@@ -81,7 +81,7 @@ def parse_presence(answers: Sequence[Completed | None], units: Units | None) -> 
         entries = tuple(parse_fstab(output_of(fstab)))
     arrays = None
     if md is not None and md.status == 0 and links is not None:
-        arrays = mirrors.parse_arrays(output_of(md), mirrors.DiskNames(output_of(links)))
+        arrays = raid_status.parse_arrays(output_of(md), raid_status.DiskNames(output_of(links)))
     mounted = mount_sources(output_of(table)) or None
     # Without fstab, a pool would look as if it had left the configuration.
     imported = None if entries is None else zfs.parse_pools(pools)

@@ -18,9 +18,9 @@ import msgspec
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
-from plasmatui.nix.mirrors import NOT_INSTALLED
-from plasmatui.remote.apart import TIMEOUT, output_of, why_failed
+from plasmatui.nix.raid_status import NOT_INSTALLED
 from plasmatui.remote.facts import sudo_for_reading
+from plasmatui.remote.isolated_queries import TIMEOUT, output_of, why_failed
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.remote.isolated_queries import ask_apart, output_of
 from plasmatui.storage.mount_origin import CRYPTTAB_ARGV, parse_crypttab
 
 if TYPE_CHECKING:

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from plasmatui.model.command import Completed
 from plasmatui.model.health import MIRROR_DEGRADED, STORAGE_MISSING
 from plasmatui.model.parts import ZFS, ArrayRole, ArrayState, ArrayStatus, Part, PartFault, PartKind, Reading
-from plasmatui.nix.mirrors import NOT_INSTALLED, STOPPED_LEVEL, DiskNames, disk_fault
-from plasmatui.remote.apart import output_of, why_failed
+from plasmatui.nix.raid_status import NOT_INSTALLED, STOPPED_LEVEL, DiskNames, disk_fault
+from plasmatui.remote.isolated_queries import output_of, why_failed
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 

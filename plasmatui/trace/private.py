@@ -2,7 +2,7 @@
 
 Plans, errors and the audit quote these commands in full. So whoever puts one into a text does it through this module,
 which remembers the quotation. The trace, `-v` and bundles then pass all their texts through `withhold`. Quotations
-outlive the engine (`engine/trace/quotations.py`), because records outlive the inventory that they were made from.
+outlive the engine (`engine/trace/private_texts.py`), because records outlive the inventory that they were made from.
 """
 
 from __future__ import annotations

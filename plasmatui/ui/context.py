@@ -15,7 +15,7 @@ from plasmatui.model.words import Role
 from plasmatui.report.conditions import Condition, Work
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine
-from plasmatui.report.majority import site_problems
+from plasmatui.report.lost_majority import site_problems
 from plasmatui.report.next_steps import Situation
 from plasmatui.report.problems import Problem, split_by_step
 from plasmatui.ui import themes

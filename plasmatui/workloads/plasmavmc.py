@@ -22,7 +22,7 @@ from plasmatui.model.consequences import Work
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.remote.asking import ask
+from plasmatui.remote.retrying import ask
 from plasmatui.workloads.preview import Preview
 from plasmatui.workloads.workload import Blocker, WorkloadError, shown_work, some
 

@@ -35,9 +35,9 @@ from plasmatui.model.node import StageState
 from plasmatui.model.operation import Order, Pace, PowerOrder, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, PowerAction, Stage
-from plasmatui.operations import kinds
-from plasmatui.operations.members.rolling import wait_turn
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations import kind_registry
+from plasmatui.operations.drain.rolling_steps import wait_turn
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.paths import engine_paths
 from plasmatui.watch.lines import store as lines
 from tests.bench.report import Figure, Report, child_cpu
@@ -170,7 +170,7 @@ def _written(pid: int) -> int:
 
 
 async def _serve(path: Path) -> None:
-    kind, backends = kinds.kind_of(UpdateOrder()), []
+    kind, backends = kind_registry.kind_of(UpdateOrder()), []
 
     async def update(work: NodeWork, order: UpdateOrder) -> None:
         async def print_a_line() -> None:
@@ -191,7 +191,7 @@ async def _serve(path: Path) -> None:
         backends.append(FakeBackend(*arguments))
         return backends[0]
 
-    kinds.KINDS[UpdateOrder] = dataclasses.replace(kind, act=update, look=None)
+    kind_registry.KINDS[UpdateOrder] = dataclasses.replace(kind, act=update, look=None)
     make_directories(paths := engine_paths(path))
     memory.settle_memory()
     engine = await Engine.start(paths, load(path), backend, idle=0)

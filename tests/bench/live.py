@@ -12,9 +12,9 @@ import sys
 from unittest import mock
 
 from plasmatui.checks.change_probe import PROBE_ARGV, probe_script
-from plasmatui.engine.health.probes import INTERVAL, SMALL_SITE, Probes
-from plasmatui.engine.health.rounds import TICK
-from plasmatui.engine.health.systems import Systems
+from plasmatui.engine.health.change_probes import INTERVAL, SMALL_SITE, Probes
+from plasmatui.engine.health.connections import Systems
+from plasmatui.engine.health.periodic_checks import TICK
 from plasmatui.engine.process.process import make_directories
 from plasmatui.inventory.loader import load
 from plasmatui.paths import engine_paths
@@ -110,7 +110,7 @@ async def engine(report: Report) -> None:
             await asyncio.gather(*(host.wait_up(120) for host in hosts))
             idle = await _own_share(probes, hosts)
             busy = "; ".join(f"sleep {INTERVAL:g}; printf '1000 {500 + n} 0 0 /\\nspace\\0'" for n in range(SECONDS))
-            with mock.patch("plasmatui.engine.health.probes.PROBE_ARGV", ("sh", "-c", busy)):
+            with mock.patch("plasmatui.engine.health.change_probes.PROBE_ARGV", ("sh", "-c", busy)):
                 for host in hosts:
                     probes.start(host, ())
                 probing = await _own_share(probes, hosts)

@@ -19,7 +19,7 @@ from pathlib import Path
 import msgspec
 
 from plasmatui import __version__
-from plasmatui.engine.boots.followers import PAGE
+from plasmatui.engine.boots.log_followers import PAGE
 from plasmatui.model import wire
 from plasmatui.model.boot import LogLine
 from plasmatui.model.node import BmcState, ConsoleState, Node, NodeState, PowerState

@@ -8,7 +8,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from plasmatui.engine.operations.ledger import JournalLedger
+from plasmatui.engine.operations.recorder import JournalLedger
 from plasmatui.engine.operations.step_logs import OperationLogs
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.locks import MemoryLocks
@@ -18,12 +18,12 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.nix.lines import LineSplitter, shown
 from plasmatui.nix.progress import AnywhereProgress
-from plasmatui.operations import kinds
+from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import Kind
 from plasmatui.operations.runner.local_jobs import JobRun
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.runner import Runner
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 from tests.bench.report import Figure, LagProbe, Report, median, own_cpu, percentile
 from tests.engine.fakes import FakeBackend, make_site, rack
 
@@ -55,7 +55,7 @@ class _Engine:
         self.logs = OperationLogs(directory / "operations")
         ledger = JournalLedger(self.store, self.journal, self.logs, lambda: None)
         site: Site = make_site(inventory, FakeBackend(inventory), ledger, directory / "jobs")
-        kinds.KINDS[RollbackOrder] = kind
+        kind_registry.KINDS[RollbackOrder] = kind
         self.runner = Runner(site, MemoryLocks(), pace=lambda: Pace(NODES))
         self.nodes = tuple(inventory.nodes)
 

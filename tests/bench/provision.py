@@ -16,8 +16,8 @@ import pytest
 
 from plasmatui.model.operation import ProvisionOrder
 from plasmatui.model.words import OperationState
-from plasmatui.nix import turns
-from plasmatui.operations.runner import site
+from plasmatui.nix import evaluation_queue
+from plasmatui.operations.runner import site_access
 from plasmatui.sim.tools import building
 from plasmatui.sim.tools import nix as sim_nix
 from tests.bench.report import Figure, Report
@@ -75,8 +75,8 @@ def _share_cores(patch: pytest.MonkeyPatch) -> list[str]:
     patch.setattr(sim_nix, "EVALUATION_SECONDS", EVALUATION)
     patch.setattr(sim_nix, "evaluated", evaluated)
     patch.setattr(building, "_one", built)
-    patch.setattr(site, "BUILDS", CORES)
-    patch.setattr(turns, "Turns", lambda _, real=turns.Turns: real(CORES, lambda: 1 << 40))
+    patch.setattr(site_access, "BUILDS", CORES)
+    patch.setattr(evaluation_queue, "Turns", lambda _, real=evaluation_queue.Turns: real(CORES, lambda: 1 << 40))
     return evaluations
 
 

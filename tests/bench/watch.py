@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from plasmatui.engine.boots.watch import WatchHub
+from plasmatui.engine.boots.boot_watch import WatchHub
 from plasmatui.engine.process.memory import settle_memory
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, LogSource

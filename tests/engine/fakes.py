@@ -26,8 +26,8 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState, Node
 from plasmatui.model.power_report import PowerReport
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction, Stage
-from plasmatui.operations.runner.ports import Absence, Ends, Judgement, Ledger, Machines, Refusal
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.interfaces import Absence, Ends, Judgement, Ledger, Machines, Refusal
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.remote.hosts import Hosts
 from plasmatui.workloads.registry import Workloads
 

@@ -8,9 +8,9 @@ import pytest
 import pytest_asyncio
 from msgspec.structs import replace
 
-from plasmatui.engine.health.machines import Machines
+from plasmatui.engine.alerts.scheduler import NewsDesk
+from plasmatui.engine.health.machine_monitor import Machines
 from plasmatui.engine.health.part_faults import NodeParts
-from plasmatui.engine.process.news import NewsDesk
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import NodeServices, ServiceState
 from plasmatui.model.node import BmcState
@@ -19,7 +19,7 @@ from plasmatui.model.orders.bmc import RestartBmcOrder
 from plasmatui.model.parts import Part, PartFault, PartKind
 from plasmatui.model.step import Effect
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Stage
-from plasmatui.report.message import Ending
+from plasmatui.report.alert_message import Ending
 from tests.support.states import DEAD_BMC, OFF, STOPPED, States, finding, group
 
 ON_NETWORK = replace(STOPPED, stage=Stage.DHCP_LOADER)

@@ -6,7 +6,7 @@ import time
 import pytest
 import pytest_asyncio
 
-from plasmatui.engine.health.attempts import DAY, Attempts
+from plasmatui.engine.health.repair_attempts import DAY, Attempts
 from plasmatui.model.diagnosis import Cause
 from plasmatui.model.node import PowerState
 from plasmatui.model.operation import BootOrder, PowerOrder, RecoverOrder

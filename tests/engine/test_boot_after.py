@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from plasmatui.model.boot import BootTimeline, SignalKind, StageSpan
 from plasmatui.model.operation import StepRecord
 from plasmatui.model.words import Stage, StepResult
-from plasmatui.operations.power.boot_after import boot_after, remember_boot
-from plasmatui.operations.runner.history import History
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.power.started_boot import boot_after, remember_boot
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.step_history import History
 from plasmatui.watch.timeline import Correlator
 from tests.unit.watch.timeline.signals import A, console, net_boot
 

@@ -12,7 +12,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.boot import BootTimeline, StageSpan
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.model.words import Stage
-from plasmatui.operations.power import boot_check, standstill
+from plasmatui.operations.power import netboot_check, stalled_boot
 from plasmatui.pxe.render.ipxe import boot_script
 from plasmatui.pxe.render.site import make_site
 from plasmatui.pxe.service.answers import BOOTSTRAP
@@ -35,9 +35,9 @@ async def test_only_a_rendered_script_that_would_boot_the_disk_is_refused(
     (tmp_path / "inventory.yaml").write_text(INVENTORY)
     inventory = load(tmp_path / "inventory.yaml")
     script = boot_script(make_site(inventory), {}, ("n1",)) if served == "rendered" else served
-    monkeypatch.setattr(boot_check, "_boot_script", lambda _: asyncio.sleep(0, script))
+    monkeypatch.setattr(netboot_check, "_boot_script", lambda _: asyncio.sleep(0, script))
     plans = [NodePlan(node) for node in inventory.nodes]
-    (n1, n2, n3), _ = await boot_check.bootable(BootOrder(), plans, inventory, boots=True)
+    (n1, n2, n3), _ = await netboot_check.bootable(BootOrder(), plans, inventory, boots=True)
     assert n1 == plans[0]
     if served == "rendered":
         assert "--pending n2" in n2.skipped
@@ -45,13 +45,13 @@ async def test_only_a_rendered_script_that_would_boot_the_disk_is_refused(
     else:
         assert (n2, n3.skipped) == (plans[1], "")
         assert "no provisioning_ip" in n3.notes[0]
-    assert (await boot_check.bootable(BootOrder(disk=True), plans, inventory, boots=True))[0] == tuple(plans)
+    assert (await netboot_check.bootable(BootOrder(disk=True), plans, inventory, boots=True))[0] == tuple(plans)
 
 
 def test_a_boot_with_an_error_fails_when_it_stands_still_or_loops(monkeypatch: pytest.MonkeyPatch) -> None:
     clock = SimpleNamespace(monotonic=lambda: 0.0)
-    monkeypatch.setattr(standstill, "time", clock)
-    stopped = standstill.Standstill()
+    monkeypatch.setattr(stalled_boot, "time", clock)
+    stopped = stalled_boot.Standstill()
 
     def left(now: float, percent: float, stage: Stage = Stage.HTTP_INITRD) -> float:
         clock.monotonic = lambda: now
@@ -61,5 +61,5 @@ def test_a_boot_with_an_error_fails_when_it_stands_still_or_loops(monkeypatch: p
     assert left(0, 0, Stage.DHCP_LOADER) > 32, "the longest pause between two requests of firmware"
     assert left(30, 10) > 0
     assert left(60, 20) > 0
-    assert left(60 + standstill.GRACE, 20) <= 0
-    assert left(standstill.LOOP_LIMIT, 30) <= 0
+    assert left(60 + stalled_boot.GRACE, 20) <= 0
+    assert left(stalled_boot.LOOP_LIMIT, 30) <= 0

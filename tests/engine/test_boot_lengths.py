@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from plasmatui.engine.boots.usual import UsualTimes
+from plasmatui.engine.boots.stage_durations import UsualTimes
 from plasmatui.model.boot import BootTimeline, StageSpan
 from plasmatui.model.words import Stage
 

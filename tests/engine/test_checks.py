@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.checks.run import WORK
+from plasmatui.checks.checklist import WORK
 from plasmatui.client import EngineError
 from plasmatui.model import wire
 from plasmatui.model.checks import CHECKS, ON_REQUEST, CheckState

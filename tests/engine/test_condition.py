@@ -7,7 +7,7 @@ import pytest
 from plasmatui.model.diagnosis import Boot, Cause, Evidence
 from plasmatui.model.health import is_no_member
 from plasmatui.model.repairs import TREATMENTS, Repair, Treatment
-from plasmatui.operations.members.condition import Condition
+from plasmatui.operations.recover.fresh_readings import Condition
 
 
 def test_only_direct_evidence_has_a_command_as_its_step():

@@ -16,7 +16,7 @@ from plasmatui.engine.consoles import consoles as module
 from plasmatui.engine.consoles import recorder
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.consoles.recording import SegmentFiles, _private
-from plasmatui.engine.ports import ClientId, ProblemError
+from plasmatui.engine.interfaces import ClientId, ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
 from plasmatui.model.event import AuditLine, EventLine, Payload

@@ -25,10 +25,10 @@ from plasmatui.model.operation import (
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import PowerAction
-from plasmatui.operations.runner import contract
-from plasmatui.operations.runner.contract import WIPED, Contract
-from plasmatui.operations.runner.ports import Depth, NoIdentities, ShortMemory
-from plasmatui.operations.runner.usage import Use
+from plasmatui.operations.runner import plan_contract
+from plasmatui.operations.runner.interfaces import Depth, NoIdentities, ShortMemory
+from plasmatui.operations.runner.node_in_use import Use
+from plasmatui.operations.runner.plan_contract import WIPED, Contract
 
 INVENTORY = """version: 1
 cluster: {name: lab}
@@ -49,7 +49,7 @@ class Machine(NoIdentities):
         self.system, self.vms, self.services, self.lock = "old", None, (), None
         self.surveys, self.asked_for_use, self.memory = [], 0, ShortMemory()
         self.site = dataclasses.replace(site, identities=self, state=self._state, memory=self.memory, latest=None)
-        patch.setattr(contract, "observe_use", self._use)
+        patch.setattr(plan_contract, "observe_use", self._use)
 
     def _state(self, node):
         paths = dict.fromkeys(("running", "base", "next"), self.system)
@@ -145,7 +145,7 @@ async def test_a_node_that_has_left_the_inventory_has_changed(machine):
     for gone in ({"latest": lambda: empty}, {"inventory": lambda: empty}):
         site = dataclasses.replace(machine.site, **gone)
         assert Contract(PROVISION, site).differences("n1", basis) == ("its entry in the inventory has changed",)
-        assert contract.entry_is_outdated("n1", site) == ("latest" in gone)
+        assert plan_contract.entry_is_outdated("n1", site) == ("latest" in gone)
 
 
 async def test_which_evidence_stops_which_order(machine):

@@ -5,12 +5,12 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from plasmatui.engine.health.hardware import HardwareWatch
-from plasmatui.engine.identity import survey
-from plasmatui.engine.identity.known import KnownMachines
+from plasmatui.engine.alerts.scheduler import NewsDesk
+from plasmatui.engine.health.hardware_monitor import HardwareWatch
+from plasmatui.engine.identity import identity_reader
+from plasmatui.engine.identity.known_machines import KnownMachines
 from plasmatui.engine.identity.node_files import NodeFiles
-from plasmatui.engine.operations.failed import _not_superseded
-from plasmatui.engine.process.news import NewsDesk
+from plasmatui.engine.operations.failed_operations import _not_superseded
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.node import BmcState, NodeState, PowerState
 from plasmatui.model.operation import NodeRecord, UpdateOrder
@@ -35,23 +35,25 @@ def test_only_the_named_nodes_are_warned_of_as_other_machines():
 
 def test_voters_that_were_just_confirmed_are_not_asked_again():
     asker = Mock(_tasks={}, _voters_due=0.0)
-    assert len(survey.Survey._ask_voters(asker, survey.Depth.GLANCE)) == 1
-    assert survey.Survey._ask_voters(asker, survey.Depth.GLANCE) == []
+    assert len(identity_reader.Survey._ask_voters(asker, identity_reader.Depth.GLANCE)) == 1
+    assert identity_reader.Survey._ask_voters(asker, identity_reader.Depth.GLANCE) == []
 
 
 async def test_check_of_identities_waits_for_bmc_and_system(monkeypatch):
-    monkeypatch.setattr(survey, "_within", within := AsyncMock())
+    monkeypatch.setattr(identity_reader, "_within", within := AsyncMock())
     asker = Mock(_ask_bmc={"n1": "BMC of n1"}.get, _ask_system={"n1": "system of n1", "n2": "system of n2"}.get)
-    await survey.Survey.read_all(asker, ["n1", "n2"])
+    await identity_reader.Survey.read_all(asker, ["n1", "n2"])
     within.assert_awaited_once_with(None, ["BMC of n1", "system of n1", "system of n2"])
 
 
-@pytest.mark.parametrize(("answers", "depth"), [(False, survey.Depth.GLANCE), (True, survey.Depth.BMC)])
+@pytest.mark.parametrize(
+    ("answers", "depth"), [(False, identity_reader.Depth.GLANCE), (True, identity_reader.Depth.BMC)]
+)
 async def test_order_for_a_silent_node_does_not_wait_for_a_long_survey(monkeypatch, answers, depth):
-    monkeypatch.setattr(survey, "_within", AsyncMock())
+    monkeypatch.setattr(identity_reader, "_within", AsyncMock())
     asker = Mock(_answered=lambda _: answers, _candidates=Mock(return_value=["n2"]), _ask_systems=AsyncMock())
     asker._known.rack.nodes = {}
-    await survey.Survey._find_owners(asker, ["n1"], set(), survey.Depth.GLANCE)
+    await identity_reader.Survey._find_owners(asker, ["n1"], set(), identity_reader.Depth.GLANCE)
     assert asker._ask_systems.await_args.args == (["n2"], depth)
 
 

@@ -8,12 +8,12 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.cluster.result import ServiceHealth
-from plasmatui.engine.health.facts import is_missed_on_purpose, service_findings, services_of
+from plasmatui.engine.health.service_states import is_missed_on_purpose, service_findings, services_of
 from plasmatui.model.evidence import failed_services
 from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, WorkloadFacts
 from plasmatui.model.words import Health
-from plasmatui.operations.runner.down import is_seen_down
+from plasmatui.operations.runner.confirmed_down import is_seen_down
 from tests.support.states import (
     BOOTED,
     IN_INSTALLER,

@@ -6,9 +6,9 @@ from unittest.mock import Mock
 import pytest
 import pytest_asyncio
 
-from plasmatui.engine.health import examiner
-from plasmatui.engine.health.expected import LOGGED_IN, Expectations
-from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.engine.health import system_faults
+from plasmatui.engine.health.expected_state import LOGGED_IN, Expectations
+from plasmatui.engine.health.system_monitor import SystemLooks
 from plasmatui.model.command import CommandError
 from plasmatui.model.expected import Expected
 from plasmatui.model.health import ANSWERED
@@ -193,5 +193,5 @@ async def test_monitoring_logs_in_to_a_held_node_unless_it_is_being_installed(si
 @pytest.mark.parametrize(("runs", "has_ended"), [((), True), ((Mock(),), False), (CommandError("ssh-lost", ""), False)])
 async def test_command_has_ended_only_if_systemd_says_so(site, monkeypatch, runs, has_ended):
     site.set(may_write_firmware=True)
-    answer(monkeypatch, examiner, read_command_blockers=runs)
-    assert await examiner.Examiner(site.store, Mock(), Mock())._has_command_ended("n1", None) is has_ended
+    answer(monkeypatch, system_faults, read_command_blockers=runs)
+    assert await system_faults.Examiner(site.store, Mock(), Mock())._has_command_ended("n1", None) is has_ended

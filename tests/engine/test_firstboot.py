@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.cluster.raft import Member, RaftGroup
 from plasmatui.inventory.loader import load
-from plasmatui.operations.install.first_boot import joined_config, leader_of, lives_without
+from plasmatui.operations.install.bootstrap_or_join import joined_config, leader_of, lives_without
 from plasmatui.pxe.render.first_boot import cluster_config
 
 

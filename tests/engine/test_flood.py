@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from plasmatui.engine.boots import unwritten
-from plasmatui.engine.boots.ordering import Ordering
-from plasmatui.engine.boots.watch import WatchHub
+from plasmatui.engine.boots import pending_writes
+from plasmatui.engine.boots.boot_watch import WatchHub
+from plasmatui.engine.boots.signal_ordering import Ordering
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, LogSource
 from plasmatui.journal import sqlite
@@ -61,7 +61,7 @@ async def test_a_flood_waits_for_a_slow_journal_and_loses_no_signal(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     disk = SlowDisk(monkeypatch)
-    monkeypatch.setattr(unwritten, "PENDING", 50)
+    monkeypatch.setattr(pending_writes, "PENDING", 50)
     monkeypatch.setattr(Ordering, "push", _at_once)
     monkeypatch.setattr(sqlite, "MAX_PENDING", 100)  # a dropped row would be one of these
     log = tmp_path / "access.log"

@@ -11,9 +11,9 @@ from plasmatui.cluster.raft import Member, RaftGroup
 from plasmatui.cluster.result import ServiceHealth
 from plasmatui.model.command import Completed
 from plasmatui.model.words import Health
-from plasmatui.operations.members import gate
-from plasmatui.operations.members.subject import Subject
-from plasmatui.operations.members.verdict import NodeHealth, Sample, ailments, baseline, older_problems, problems
+from plasmatui.operations.health_gate import gate
+from plasmatui.operations.health_gate.judged_system import Subject
+from plasmatui.operations.health_gate.verdict import NodeHealth, Sample, ailments, baseline, older_problems, problems
 from plasmatui.remote.unit_endings import Endings
 from plasmatui.remote.units import Unit, Units
 from plasmatui.storage.expected import Holdings

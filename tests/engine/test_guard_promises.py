@@ -9,10 +9,10 @@ import pytest
 from plasmatui.cluster.quorum import Remark
 from plasmatui.cluster.raft import Member, RaftGroup
 from plasmatui.coordination.coordinator import Alone, CoordinationError
-from plasmatui.engine.health import guard
+from plasmatui.engine.health import quorum_guard
 from plasmatui.inventory.loader import load
 from plasmatui.journal.memory import Memory
-from plasmatui.operations.runner.ports import Absence, Ends
+from plasmatui.operations.runner.interfaces import Absence, Ends
 
 INVENTORY = """version: 1
 cluster: {name: lab}
@@ -34,8 +34,8 @@ class Cluster(Alone):
         self.silent = self.cut_off = self.split = False
         self.readings, self.memory = 0, Memory(SimpleNamespace(put_rows=lambda _: None))
         patch.setattr("plasmatui.cluster.members.read_groups", self._read)
-        patch.setattr(guard, "split_without", self._split)
-        self.guard = guard.QuorumGuard(
+        patch.setattr(quorum_guard, "split_without", self._split)
+        self.guard = quorum_guard.QuorumGuard(
             lambda: inventory,
             lambda: SimpleNamespace(nodes_of=lambda _: self.voters.split()),
             self.memory,

@@ -10,16 +10,16 @@ from dataclasses import dataclass
 import pytest
 import pytest_asyncio
 
-from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.engine.health.system_monitor import SystemLooks
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.words import Lifecycle
-from plasmatui.operations.members import gate
-from plasmatui.operations.members.subject import Subject
-from plasmatui.operations.members.verdict import Sample
+from plasmatui.operations.health_gate import gate
+from plasmatui.operations.health_gate.judged_system import Subject
+from plasmatui.operations.health_gate.verdict import Sample
 from plasmatui.remote.unit_endings import ENDED_BADLY
 from plasmatui.remote.units import read_units
 from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.standing import standing
+from plasmatui.report.node_summary import standing
 from tests.support import watched
 from tests.support.living import FOREVER, LivingMachine, Run, crash
 from tests.support.stepwork import StepWork, answer, failure_of

@@ -16,18 +16,18 @@ from plasmatui.cluster.clients import Answer, ClusterClients
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.raft import Member, RaftGroup
 from plasmatui.cluster.result import ServiceHealth
-from plasmatui.engine.health import health
-from plasmatui.engine.health.expected import Expectations
-from plasmatui.engine.health.facts import (
+from plasmatui.engine.health import service_monitor
+from plasmatui.engine.health.connections import Systems
+from plasmatui.engine.health.expected_state import Expectations
+from plasmatui.engine.health.service_monitor import pace_of
+from plasmatui.engine.health.service_states import (
     group_state,
     quorum_findings,
     service_findings,
     services_of,
     silence_is_wrong,
 )
-from plasmatui.engine.health.health import pace_of
-from plasmatui.engine.health.systems import Systems
-from plasmatui.engine.health.trends import KEPT, Trends
+from plasmatui.engine.health.service_trends import KEPT, Trends
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory, Profile, Service
 from plasmatui.journal.memory import Memory
@@ -100,10 +100,10 @@ def inventory(private_directories: Path) -> Inventory:
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "FAST", 0.02)
-    monkeypatch.setattr(health, "NORMAL", 0.02)
-    monkeypatch.setattr(health, "SLOW", 0.02)
-    monkeypatch.setattr(health, "COST", 0.0)
+    monkeypatch.setattr(service_monitor, "FAST", 0.02)
+    monkeypatch.setattr(service_monitor, "NORMAL", 0.02)
+    monkeypatch.setattr(service_monitor, "SLOW", 0.02)
+    monkeypatch.setattr(service_monitor, "COST", 0.0)
 
 
 def cluster_of(running: Running, inventory: Inventory) -> FakeCluster:
@@ -213,9 +213,9 @@ async def test_only_what_changed_goes_out(start: Start, inventory: Inventory) ->
 async def test_a_large_cluster_is_asked_often_only_where_something_changed(
     start: Start, inventory: Inventory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(health, "FEW", 0)
-    monkeypatch.setattr(health, "NORMAL", 60.0)
-    monkeypatch.setattr(health, "SLOW", 60.0)
+    monkeypatch.setattr(service_monitor, "FEW", 0)
+    monkeypatch.setattr(service_monitor, "NORMAL", 60.0)
+    monkeypatch.setattr(service_monitor, "SLOW", 60.0)
     running = await start(inventory=inventory)
     cluster, store = cluster_of(running, inventory), running.engine._store
     await running.engine._health.look()
@@ -251,7 +251,7 @@ async def test_one_late_answer_or_a_stall_blames_no_node(
     start, inventory, monkeypatch, path, times, stood_still, blamed
 ):
     for pace in ("FAST", "NORMAL", "SLOW"):
-        monkeypatch.setattr(health, pace, 3600.0)
+        monkeypatch.setattr(service_monitor, pace, 3600.0)
     running = await start(inventory=inventory)
     cluster, watch = cluster_of(running, inventory), running.engine._health
     watch._stood_still = lambda _: stood_still
@@ -445,7 +445,7 @@ async def test_member_that_lost_its_power_is_not_ok(start: Start, inventory: Inv
 
 
 async def test_services_that_never_answered_beside_others_are_a_warning(start, inventory, monkeypatch):
-    monkeypatch.setattr("plasmatui.engine.health.facts.FOUND_ON", 0.0)
+    monkeypatch.setattr("plasmatui.engine.health.service_states.FOUND_ON", 0.0)
     running = await start(inventory=inventory)
     cluster_of(running, inventory).silent.add("n3")
     for power in (Power.ON, Power.OFF):
@@ -455,7 +455,7 @@ async def test_services_that_never_answered_beside_others_are_a_warning(start, i
 
 
 async def test_a_look_at_one_node_asks_no_service_of_another(start, inventory, monkeypatch):
-    monkeypatch.setattr(health, "pace_of", lambda **_: 9999.0)
+    monkeypatch.setattr(service_monitor, "pace_of", lambda **_: 9999.0)
     running = await start(inventory=inventory)
     cluster = cluster_of(running, inventory)
     await running.engine._health.look()

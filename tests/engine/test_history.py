@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.engine.boots.boots import BootWatch
+from plasmatui.engine.boots.boot_tracker import BootWatch
 from plasmatui.engine.process.process import make_directories
 from plasmatui.engine.server import outbound
 from plasmatui.journal import pruning

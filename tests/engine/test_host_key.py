@@ -12,8 +12,8 @@ import pytest
 from plasmatui.model.command import CommandError
 from plasmatui.operations.power import boot
 from plasmatui.operations.power.boot import TRUST, _vouch
-from plasmatui.operations.runner.endings import STOP, NodeLeftError
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import STOP, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
 from tests.engine.conftest import until
 
 KEY = "SHA256:abc"

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.engine.operations.ledger import JournalLedger
+from plasmatui.engine.operations.recorder import JournalLedger
 from plasmatui.engine.operations.step_logs import OperationLogs
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.locks import MemoryLocks

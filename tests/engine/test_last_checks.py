@@ -12,7 +12,7 @@ from plasmatui.model.identity import Contradiction
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
-from plasmatui.operations import kinds
+from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import Kind
 from plasmatui.operations.runner.runner import Runner
 from tests.engine.conftest import until
@@ -35,7 +35,9 @@ async def booted(monkeypatch: pytest.MonkeyPatch):
         await work.look("wait", world.gates["wait"].wait)
         await work.act("wipe", world._effect(work.node, "wipe"))
 
-    monkeypatch.setitem(kinds.KINDS, type(ORDER), Kind(act, lambda *_: STEPS, lambda _: 3, bmc=False, verb="wipe"))
+    monkeypatch.setitem(
+        kind_registry.KINDS, type(ORDER), Kind(act, lambda *_: STEPS, lambda _: 3, bmc=False, verb="wipe")
+    )
     rig = Rig(world)
     rig.runner.start(ORDER, ("n1", "n2"), "anna")
     await until(lambda: world.done == {"n1": ["boot"], "n2": ["boot"]})
@@ -66,7 +68,9 @@ async def test_a_node_that_another_engine_has_taken_is_not_wiped(booted, monkeyp
 async def locked(monkeypatch: pytest.MonkeyPatch):
     """A rig, and the set of its nodes that somebody has locked."""
     world, nodes = World(), set()
-    monkeypatch.setitem(kinds.KINDS, type(ORDER), Kind(world.act, world.steps, lambda _: 3, bmc=False, verb="wipe"))
+    monkeypatch.setitem(
+        kind_registry.KINDS, type(ORDER), Kind(world.act, world.steps, lambda _: 3, bmc=False, verb="wipe")
+    )
     rig = Rig(world)
     rig.site = replace(rig.site, locked=lambda asked, _: "olga has locked it" if nodes & set(asked) else "")
     rig.runner = Runner(rig.site, MemoryLocks(), pace=Pace)

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.coordination.coordinator import Alone, CoordinationError
-from plasmatui.engine.ports import ProblemError
-from plasmatui.engine.state import marks
+from plasmatui.engine.interfaces import ProblemError
+from plasmatui.engine.state import notes_and_locks
 from plasmatui.engine.state.reducer import reduce
 from plasmatui.journal.memory import Memory
 from plasmatui.model import wire
@@ -36,7 +36,7 @@ class Team(Alone):
         self.facts.put, self.facts.tell, self.facts.is_queued = self._put, self.queued.__setitem__, self.queued.get
         self.audited, self.refreshes, self.holder = [], 0, ""
         self.memory = memory or Memory(SimpleNamespace(put_rows=lambda _: None))
-        self.marks = marks.MarkRequests(self, self.memory)
+        self.marks = notes_and_locks.MarkRequests(self, self.memory)
         self.marks.coordinator = self
 
     def tell(self, node, source, payload):
@@ -102,7 +102,10 @@ async def test_who_changes_a_lock(team, who, request_, answer, locker, audited):
     [((1, "a"), (1, "a"), True), ((1, "a"), (1, "b"), False), ((1, None), (1, "b"), True), ((1, "a"), (2, "a"), False)],
 )
 def test_whose_lock_it_is(lock, origin, is_own):
-    assert marks.is_own(NodeLock("", lock[0], "", 0.0, 0.0, lock[1]), Origin(origin[0], login=origin[1])) == is_own
+    assert (
+        notes_and_locks.is_own(NodeLock("", lock[0], "", 0.0, 0.0, lock[1]), Origin(origin[0], login=origin[1]))
+        == is_own
+    )
 
 
 @pytest.mark.parametrize(("who", "to_start"), [(ANNA, True), (BEN, False), (BEN, True), (ADMIN, False)])

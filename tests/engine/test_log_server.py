@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from plasmatui.engine.process.log_server import LONGEST, messages
+from plasmatui.engine.process.syslog_forwarder import LONGEST, messages
 from plasmatui.inventory.inventory import InventoryError, LogServer
 from plasmatui.inventory.loader import load
 from plasmatui.journal.forwarding import BATCH, Batch, Position

@@ -16,7 +16,7 @@ import plasmatui.cluster.services  # noqa: F401 - imported later, it would keep 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster import members as cluster_members
 from plasmatui.cluster.raft import Member, RaftGroup
-from plasmatui.engine.health.guard import QuorumGuard
+from plasmatui.engine.health.quorum_guard import QuorumGuard
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.text.edit import Editor
@@ -32,11 +32,11 @@ from plasmatui.model.operation import (
 from plasmatui.model.words import OperationState, Power
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.operations.install import needs
-from plasmatui.operations.members.membership import why_not_join
-from plasmatui.operations.runner.ports import Absence
+from plasmatui.operations.install import prerequisites
+from plasmatui.operations.members.membership_checks import why_not_join
+from plasmatui.operations.runner.interfaces import Absence
 from plasmatui.operations.runner.runner import Runner
-from plasmatui.operations.runner.site import Change
+from plasmatui.operations.runner.site_access import Change
 from tests.engine.conftest import until
 from tests.engine.fakes import FakeBackend, FakeGuard, make_site, told, unknown_hosts
 from tests.engine.test_operations import Ledger
@@ -160,7 +160,7 @@ async def rig(inventory_file: Path, cluster: Cluster, monkeypatch: pytest.Monkey
     async def read_configuration(*_: object, **__: object) -> Configuration:
         return Configuration(Layout())
 
-    monkeypatch.setattr(needs, "read_configuration", read_configuration)
+    monkeypatch.setattr(prerequisites, "read_configuration", read_configuration)
     made = Rig(inventory_file, cluster)
     yield made
     await made.runner.close(0.1)

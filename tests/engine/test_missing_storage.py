@@ -5,7 +5,7 @@ import pytest
 from plasmatui.checks.filesystems import EXT4_ARGV
 from plasmatui.model.bmc import STORAGE, SensorReading
 from plasmatui.model.command import Completed
-from plasmatui.nix import mirrors
+from plasmatui.nix import raid_status
 from plasmatui.storage.mount_origin import FINISH_ARGV
 from tests.engine import test_on_call
 from tests.engine.test_on_call import FAULTED_POOL, ROUND, verdict
@@ -199,7 +199,7 @@ async def test_a_lost_pool_is_one_fault_for_all_its_datasets(site, machine):
     ],
 )
 async def test_an_array_that_is_gone(site, machine, mdstat, partitions, boots, is_missing):
-    machine.outputs = {mirrors.MD_ARGV[-1]: mdstat, EXT4_ARGV[-1]: partitions}
+    machine.outputs = {raid_status.MD_ARGV[-1]: mdstat, EXT4_ARGV[-1]: partitions}
     machine.boots += boots
     for _ in range(2):
         assert await findings(site) == ({"storage-missing": ("md1",)} if is_missing else {})

@@ -9,8 +9,8 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from plasmatui.engine.health import restarts
-from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.engine.health import restart_monitor
+from plasmatui.engine.health.system_monitor import SystemLooks
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.bmc import SensorReading
 from plasmatui.model.event import FindingRaised, HealthSeen, LifecycleChanged, OperationTouched, StageSeen
@@ -20,9 +20,9 @@ from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import Health, Lifecycle, OperationState, Severity, Stage
 from plasmatui.remote.crash_traces import Traces
 from plasmatui.remote.shutdowns import Shutdown
+from plasmatui.report.alert_message import message
 from plasmatui.report.glyphs import PLAIN
-from plasmatui.report.message import message
-from plasmatui.report.standing import standing
+from plasmatui.report.node_summary import standing
 from tests.support.watched import Watched, headlines, supply
 
 pytestmark = pytest.mark.simulated_time
@@ -268,8 +268,8 @@ def test_a_message_has_a_date_and_lines_that_fit_a_mail(letter):
 
 async def outage(site, monkeypatch, shutdown):
     """Let n001 be down until that is reported. With a `shutdown`, it returns in a new boot."""
-    monkeypatch.setattr(restarts, "ask_shutdown", AsyncMock(return_value=shutdown))
-    monkeypatch.setattr(restarts, "ask_traces", AsyncMock(return_value=Traces()))
+    monkeypatch.setattr(restart_monitor, "ask_shutdown", AsyncMock(return_value=shutdown))
+    monkeypatch.setattr(restart_monitor, "ask_traces", AsyncMock(return_value=Traces()))
     site.set_alive("n001", alive=False)
     assert await site.told(400) == [["PROBLEM n001: node-down"]]
     site.rack["n001"].boots += shutdown is not None
@@ -299,9 +299,9 @@ async def crashes(monkeypatch):
 @pytest.mark.parametrize(
     ("place", "check"),
     [
-        ("examiner.read_storage", "system check"),
-        ("silences.Silences.becomes_suspect", "system check"),
-        ("hardware.Sensors", "sensor check"),
+        ("system_faults.read_storage", "system check"),
+        ("unreachable_nodes.Silences.becomes_suspect", "system check"),
+        ("hardware_monitor.Sensors", "sensor check"),
     ],
 )
 async def test_check_that_keeps_crashing_alerts_once_until_it_works_again(site, monkeypatch, crashes, place, check):
@@ -320,7 +320,7 @@ async def test_check_that_keeps_crashing_alerts_once_until_it_works_again(site, 
 
 @pytest.mark.parametrize("parser", ["parse_ports", "parse_usage", "_parse_joins"])
 async def test_crash_of_a_minor_reading_hides_no_fault(site, machine, monkeypatch, crashes, parser):
-    monkeypatch.setattr(f"plasmatui.engine.health.system_looks.{parser}", Mock(side_effect=KeyError))
+    monkeypatch.setattr(f"plasmatui.engine.health.system_monitor.{parser}", Mock(side_effect=KeyError))
     machine.failed_disks.add("sdc1")
     assert await site.told(2 * ROUND) == [["PROBLEM n001: mirror-degraded"]]
     assert crashes.called

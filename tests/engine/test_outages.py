@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.engine.health import outages
-from plasmatui.engine.health.outages import DAY, PowerPast
+from plasmatui.engine.health import outage_evidence
+from plasmatui.engine.health.outage_evidence import DAY, PowerPast
 from plasmatui.model.power_report import ChassisFlag, PowerEvent, PowerRecord, PowerReport
 from plasmatui.model.why_off import OffReason
 
@@ -38,17 +38,19 @@ class Machine:
 
     def is_seen_on(self):
         flags = {flag: flag in self.flags for flag in ChassisFlag}
-        self.past = outages.seen_on(outages.with_running_flags(self.past, flags, self.now), self.now)
+        self.past = outage_evidence.seen_on(outage_evidence.with_running_flags(self.past, flags, self.now), self.now)
         return self
 
     def is_unseen_for(self, seconds):
-        self.past = outages.unseen(self.past, self.now)
+        self.past = outage_evidence.unseen(self.past, self.now)
         return self.wait(seconds)
 
     def reasons(self):
         flags = {flag: flag in self.flags for flag in ChassisFlag}
         report = PowerReport(flags, self.stays_off, tuple(self.records), self.now + self.skew)
-        self.past, self.why_off = outages.explain(outages.seen_off(self.past, self.now), report, self.now)
+        self.past, self.why_off = outage_evidence.explain(
+            outage_evidence.seen_off(self.past, self.now), report, self.now
+        )
         return self.why_off.reasons
 
 

@@ -11,7 +11,7 @@ from plasmatui.bmc.controller import BmcError, InPostError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.operations.power.power import restart, restart_from
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.node_work import NodeWork
 
 ON, OFF = Power.ON, Power.OFF
 

@@ -11,7 +11,7 @@ import pytest
 
 from plasmatui.checks.change_probe import _SKIPPED, ACTIVITY, PROBE_ARGV, Snapshot, probe_script
 from plasmatui.checks.cpu_memory import parse_cpu_times, parse_memory
-from plasmatui.engine.health.probes import Probes
+from plasmatui.engine.health.change_probes import Probes
 
 ROOT = "21 1 8:2 / / rw - ext4 /dev/sda2 rw"
 DATA = "22 21 9:1 / /srv rw - xfs /dev/md1 rw"

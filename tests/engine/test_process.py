@@ -22,9 +22,9 @@ from plasmatui.client import EngineClient, EngineUnreachableError, connect_or_st
 from plasmatui.engine.backend import MakeBackend
 from plasmatui.engine.bundle.stacks import stack_traces
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.process.faults import handle_faults, write_crash_file
+from plasmatui.engine.process.crash_files import handle_faults, write_crash_file
+from plasmatui.engine.process.loop_meter import Meter
 from plasmatui.engine.process.main import load_rest
-from plasmatui.engine.process.meter import Meter
 from plasmatui.engine.process.process import (
     EngineLock,
     EngineStartError,

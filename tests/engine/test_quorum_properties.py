@@ -26,8 +26,8 @@ from hypothesis.stateful import (
 
 from plasmatui.cluster import members as members_module
 from plasmatui.cluster.raft import Member, RaftGroup
-from plasmatui.engine.health.guard import SEEN, QuorumGuard
-from plasmatui.engine.health.undeclared import UndeclaredMembers
+from plasmatui.engine.health.quorum_guard import SEEN, QuorumGuard
+from plasmatui.engine.health.undeclared_clusters import UndeclaredMembers
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.locks import MemoryLocks
 from plasmatui.journal.memory import Memory
@@ -35,12 +35,12 @@ from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Lifecycle, OperationState, Power, Stage
-from plasmatui.operations import kinds
+from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import Kind
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.guard import PACE, PATIENCE
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.guard_check import PACE, PATIENCE
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.runner import Runner, UnknownOperationError
-from plasmatui.operations.runner.work import NodeWork
 from tests.engine.fakes import FakeBackend, make_site, rack, told
 from tests.engine.test_operations import Ledger
 
@@ -141,10 +141,10 @@ class Rack(RuleBasedStateMachine):
         self.inventory: Inventory = dataclasses.replace(made, nodes=nodes)
         self.ledger = Ledger()
         self.next = 1
-        self.kinds = kinds.kind_for(RollbackOrder)
+        self.kinds = kind_registry.kind_for(RollbackOrder)
         self.read = members_module.read_groups
         members_module.read_groups = self._read  # type: ignore[assignment]
-        kinds.KINDS[RollbackOrder] = Kind(self._act, self._steps, lambda _: 2, bmc=False)
+        kind_registry.KINDS[RollbackOrder] = Kind(self._act, self._steps, lambda _: 2, bmc=False)
         self._begin_engine()
 
     async def _read(self, _: object) -> tuple[RaftGroup, ...]:
@@ -171,7 +171,7 @@ class Rack(RuleBasedStateMachine):
         self.loop.run_until_complete(self._settled())
         self.loop.close()
         members_module.read_groups = self.read  # type: ignore[assignment]
-        kinds.KINDS[RollbackOrder] = self.kinds
+        kind_registry.KINDS[RollbackOrder] = self.kinds
 
     async def _settled(self) -> None:
         for _ in range(60):
@@ -529,7 +529,7 @@ async def test_a_bmc_that_hangs_leaves_the_power_unknown(unseen: Unseen, monkeyp
         await asyncio.Event().wait()
         raise AssertionError
 
-    monkeypatch.setattr("plasmatui.engine.health.undeclared.POWER_LIMIT", 0.01)
+    monkeypatch.setattr("plasmatui.engine.health.undeclared_clusters.POWER_LIMIT", 0.01)
     assert await UndeclaredMembers(NodeState, hang).others(("n1",)) == ("n1 may be on: its power is unknown",)
 
 

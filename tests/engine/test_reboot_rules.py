@@ -10,13 +10,13 @@ from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.operation import NodePlan, RebootOrder
-from plasmatui.operations.members import rolling
-from plasmatui.operations.members.rolling import LeftOutError
-from plasmatui.operations.members.verdict import NodeHealth, Problem
-from plasmatui.operations.runner import contract
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.update import restart, run_command
-from plasmatui.operations.update.reboot_need import RebootNeed
+from plasmatui.operations.drain import rolling_steps
+from plasmatui.operations.drain.rolling_steps import LeftOutError
+from plasmatui.operations.health_gate.verdict import NodeHealth, Problem
+from plasmatui.operations.reboot import rolling_reboot, run_command
+from plasmatui.operations.reboot.reboot_need import RebootNeed
+from plasmatui.operations.runner import plan_contract
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.remote import command_scripts, node_command
 from plasmatui.remote.node_command import Child, NodeCommand, Output, Reading, State
 from tests.support.stepwork import StepWork, answer, failure_of
@@ -33,12 +33,14 @@ FAILED_WITH_CHILD = Reading(State.RUNS, 3, children=CHILD.children)
 @pytest.fixture
 def work(monkeypatch):
     inert = ("wait_turn", "wait_for_boot", "reboot", "sample_of", "require_subject", "mark", "require_root")
-    answer(monkeypatch, restart, **dict.fromkeys(inert), in_maintenance=contextlib.nullcontext(), is_canary=False)
-    answer(monkeypatch, restart, observe_system=NIXOS, remember_health=NodeHealth(), read_boot_id="first")
-    answer(monkeypatch, restart, wait_healthy="well", ailments=(), read_changes=(), ask_reboot_need=NO)
+    answer(
+        monkeypatch, rolling_reboot, **dict.fromkeys(inert), in_maintenance=contextlib.nullcontext(), is_canary=False
+    )
+    answer(monkeypatch, rolling_reboot, observe_system=NIXOS, remember_health=NodeHealth(), read_boot_id="first")
+    answer(monkeypatch, rolling_reboot, wait_healthy="well", ailments=(), read_changes=(), ask_reboot_need=NO)
     answer(monkeypatch, run_command, require_no_command=None, read_boot_id="first", system=None)
     answer(monkeypatch, NodeCommand, start=None, read=ENDED, release=None)
-    monkeypatch.setattr(restart, "with_turns", AsyncMock(side_effect=lambda order, plans, _: (order, plans)))
+    monkeypatch.setattr(rolling_reboot, "with_turns", AsyncMock(side_effect=lambda order, plans, _: (order, plans)))
     answer(monkeypatch, run_command, read_command_blockers=(), free_unit=None)
     made = StepWork()
     made.hazards = AsyncMock(ignores_busy_node=False)
@@ -55,18 +57,18 @@ def work(monkeypatch):
         (IF_NEEDED, [NO, YES], False, "", "not rebooted"),
         (IF_NEEDED, [YES, NO], False, "", "not rebooted"),
         (IF_NEEDED, [YES, YES, NO], True, "", "not rebooted"),
-        (IF_NEEDED, [UNKNOWN], False, "", restart.CANNOT_TELL),
+        (IF_NEEDED, [UNKNOWN], False, "", rolling_reboot.CANNOT_TELL),
         (replace(IF_NEEDED, unneeded=("n1",)), [YES], False, "", "refused"),
         (RUN, [NO], True, "start-command reboot", "rebooted"),
         (BOTH, [YES], True, "start-command reboot", "rebooted"),
         (BOTH, [NO], True, "start-command", "not rebooted"),
-        (BOTH, [UNKNOWN], True, "start-command", restart.CANNOT_TELL),
+        (BOTH, [UNKNOWN], True, "start-command", rolling_reboot.CANNOT_TELL),
     ],
 )
 async def test_node_is_rebooted_only_while_it_says_so(work, monkeypatch, order, needs, drains, acts, outcome):
-    answer(monkeypatch, restart, ask_reboot_need=needs)
-    error = await failure_of(restart.restart(work, order))
-    assert (restart.in_maintenance.called, work.acts) == (drains, acts.split())
+    answer(monkeypatch, rolling_reboot, ask_reboot_need=needs)
+    error = await failure_of(rolling_reboot.restart(work, order))
+    assert (rolling_reboot.in_maintenance.called, work.acts) == (drains, acts.split())
     assert (error.id if error else work.record.after) == outcome
     assert work.site.boots.stage.called is (outcome == "rebooted")
 
@@ -81,9 +83,9 @@ async def test_node_is_rebooted_only_while_it_says_so(work, monkeypatch, order, 
     ],
 )
 def test_plan_has_the_question_where_it_is_asked(monkeypatch, order, expected):
-    answer(monkeypatch, restart, turn_step=Mock(), gate_step=Mock(), out_steps=(), back_step=())
+    answer(monkeypatch, rolling_reboot, turn_step=Mock(), gate_step=Mock(), out_steps=(), back_step=())
     shown = ("check-reboot", "check-reboot-again", "start-command", "reboot")
-    assert [step.id for step in restart.steps(order, "n1", None) if step.id in shown] == expected.split()
+    assert [step.id for step in rolling_reboot.steps(order, "n1", None) if step.id in shown] == expected.split()
 
 
 @pytest.mark.parametrize(
@@ -97,26 +99,26 @@ def test_plan_has_the_question_where_it_is_asked(monkeypatch, order, expected):
     ],
 )
 async def test_node_that_still_needs_a_reboot_is_named(work, monkeypatch, afterwards, is_named):
-    answer(monkeypatch, restart, ask_reboot_need=[YES, afterwards])
-    await restart.restart(work, BOTH)
+    answer(monkeypatch, rolling_reboot, ask_reboot_need=[YES, afterwards])
+    await rolling_reboot.restart(work, BOTH)
     assert (work.record.after, "still needs a reboot" in work.record.message) == ("rebooted", is_named)
 
 
 @pytest.mark.parametrize(("order", "drained", "soak"), [(BOTH, "n0", 45), (BOTH, "", 0), (RUN, "n0", 0)])
 async def test_node_after_a_drained_one_is_still_watched_as_the_canary(work, monkeypatch, order, drained, soak):
-    monkeypatch.setattr(restart, "is_canary", rolling.is_canary)
-    monkeypatch.setattr(rolling, "was_drained", lambda node, _: node == drained)
+    monkeypatch.setattr(rolling_reboot, "is_canary", rolling_steps.is_canary)
+    monkeypatch.setattr(rolling_steps, "was_drained", lambda node, _: node == drained)
     work.site.inventory().nodes = dict.fromkeys(("n0", "n1"), Mock(profile="web"))
     work.turns.before.return_value, work.turns.is_last.return_value = ("n0",), False
-    await restart.restart(work, order)
-    assert restart.wait_healthy.call_args.args[4] == soak
+    await rolling_reboot.restart(work, order)
+    assert rolling_reboot.wait_healthy.call_args.args[4] == soak
 
 
 async def test_reboot_that_the_last_engine_has_begun_is_finished_although_none_is_needed_now(work):
     work.earlier("reboot", result=None)
     work.keep("check-reboot", YES)
     work.keep("check-reboot-again", YES)
-    await restart.restart(work, IF_NEEDED)
+    await rolling_reboot.restart(work, IF_NEEDED)
     assert (work.committed, work.record.after) == (True, "rebooted")
 
 
@@ -124,8 +126,8 @@ async def test_reboot_that_the_last_engine_has_begun_is_finished_although_none_i
     ("order", "id_", "stays_out"), [(PLAIN, "x", False), (RUN, "x", True), (RUN, "refused", False)]
 )
 async def test_node_stays_drained_only_after_it_was_changed(work, monkeypatch, order, id_, stays_out):
-    answer(monkeypatch, restart, read_boot_id=NodeFailedError(id_, "no"))
-    assert isinstance(await failure_of(restart.restart(work, order)), LeftOutError) is stays_out
+    answer(monkeypatch, rolling_reboot, read_boot_id=NodeFailedError(id_, "no"))
+    assert isinstance(await failure_of(rolling_reboot.restart(work, order)), LeftOutError) is stays_out
 
 
 @pytest.mark.parametrize(
@@ -140,9 +142,9 @@ async def test_node_stays_drained_only_after_it_was_changed(work, monkeypatch, o
     ],
 )
 async def test_only_the_expected_and_healthy_system_is_marked(work, monkeypatch, order, facts, ailments, outcome):
-    answer(monkeypatch, restart, observe_system=facts, ailments=ailments)
-    error = await failure_of(restart.restart(work, order))
-    assert (error.id if error else "good" if restart.mark.called else "unmarked") == outcome
+    answer(monkeypatch, rolling_reboot, observe_system=facts, ailments=ailments)
+    error = await failure_of(rolling_reboot.restart(work, order))
+    assert (error.id if error else "good" if rolling_reboot.mark.called else "unmarked") == outcome
 
 
 @pytest.mark.parametrize(
@@ -153,21 +155,21 @@ async def test_only_the_expected_and_healthy_system_is_marked(work, monkeypatch,
         (BOTH, NO, Reboot.UNKNOWN),
         (IF_NEEDED, YES, Reboot.YES),
         (IF_NEEDED, NO, ("n1",)),
-        (IF_NEEDED, UNKNOWN, restart.CANNOT_TELL),
+        (IF_NEEDED, UNKNOWN, rolling_reboot.CANNOT_TELL),
     ],
 )
 async def test_plan_says_whether_the_node_reboots(work, monkeypatch, order, need, expected):
-    answer(monkeypatch, restart, ask_reboot_need=need)
+    answer(monkeypatch, rolling_reboot, ask_reboot_need=need)
     locked = NodePlan("n2", skipped="locked")
-    planned, (plan, other) = await restart.look(order, (NodePlan("n1"), locked), work.site)
+    planned, (plan, other) = await rolling_reboot.look(order, (NodePlan("n1"), locked), work.site)
     assert (plan.cause or planned.unneeded or plan.consequences.reboots, other) == (expected, locked)
-    assert restart.require_root.called is bool(order.run)
+    assert rolling_reboot.require_root.called is bool(order.run)
 
 
 @pytest.mark.parametrize("facts", [replace(NIXOS, next=""), SystemFacts(1.0, SystemKind.OTHER, next="b")])
 async def test_plan_compares_no_kernels_without_a_next_generation(work, monkeypatch, facts):
-    answer(monkeypatch, restart, observe_system=facts, read_changes=CommandError("failed", "no such file"))
-    assert not (await restart.look(PLAIN, (NodePlan("n1"),), work.site))[1][0].skipped
+    answer(monkeypatch, rolling_reboot, observe_system=facts, read_changes=CommandError("failed", "no such file"))
+    assert not (await rolling_reboot.look(PLAIN, (NodePlan("n1"),), work.site))[1][0].skipped
 
 
 @pytest.mark.parametrize(
@@ -182,7 +184,7 @@ async def test_plan_compares_no_kernels_without_a_next_generation(work, monkeypa
 async def test_only_a_plain_reboot_may_do_without_sudo(work, order, id_, is_optional, is_skipped):
     host = work.site.hosts().system()
     host.check_sudo.side_effect, host.target.sudo_optional = CommandError(id_, "no"), is_optional
-    assert bool((await restart.look(order, (NodePlan("n1"),), work.site))[1][0].skipped) is is_skipped
+    assert bool((await rolling_reboot.look(order, (NodePlan("n1"),), work.site))[1][0].skipped) is is_skipped
 
 
 @pytest.mark.parametrize(
@@ -205,7 +207,7 @@ async def test_only_a_plain_reboot_may_do_without_sudo(work, order, id_, is_opti
 async def test_person_decides_about_a_late_or_lost_command(work, monkeypatch, readings, is_cancelled, answers, id_):
     answer(monkeypatch, NodeCommand, read=readings)
     work.is_cancelled, work.answers = is_cancelled, list(answers)
-    error = await failure_of(restart.restart(work, RUN))
+    error = await failure_of(rolling_reboot.restart(work, RUN))
     assert (error and error.id, work.answers, "reboot" in work.acts) == (id_, [], id_ is None)
     assert ("writing" in work.lines) is (RUNS in readings)
 
@@ -230,7 +232,7 @@ async def test_next_engine_asks_again_and_does_not_repeat_the_command(work):
     work.earlier("start-command", "wait-command")
     work.keep("start-command", True)
     work.answers = ["stop"]
-    assert ((await failure_of(restart.restart(work, RUN))).id, work.acts) == ("run-unfinished", [])
+    assert ((await failure_of(rolling_reboot.restart(work, RUN))).id, work.acts) == ("run-unfinished", [])
     assert "is not repeated" in work.lines[0]
 
 
@@ -245,7 +247,7 @@ async def test_command_may_have_started_only_if_the_connection_was_lost(work, mo
 async def test_failure_shows_the_true_last_lines_and_marks_each_gap(work, monkeypatch):
     last = Reading(State.ENDED, 1, Output(("10%\r90%\r", "", "cause"), missed=5), is_cut=True)
     answer(monkeypatch, NodeCommand, read=[RUNS, last])
-    error = await failure_of(restart.restart(work, RUN))
+    error = await failure_of(rolling_reboot.restart(work, RUN))
     assert [line[:11] for line in error.evidence] == ["writing", "... 5 bytes", "90%", "cause", "... the res"]
 
 
@@ -295,7 +297,7 @@ async def test_command_needs_root(monkeypatch):
 
 
 def test_waiting_node_of_an_operation_of_0_10_0_has_the_commands_that_were_confirmed():
-    assert [(step.id, contract._as_released(step.command)) for step in run_command.command_steps(RUN, "n1")] == [
+    assert [(step.id, plan_contract._as_released(step.command)) for step in run_command.command_steps(RUN, "n1")] == [
         ("read-command-boot", "ssh n1 systemctl is-active plasmatui-run.service"),
         ("start-command", "ssh n1 systemd-run --unit=plasmatui-run.service /bin/sh FILE"),
         ("wait-command", "ssh n1 journalctl --identifier=plasmatui-run-MARK"),

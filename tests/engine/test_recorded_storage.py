@@ -10,10 +10,10 @@ from plasmatui.model.command import Completed
 from plasmatui.model.hazards import HazardKind, hazards_of
 from plasmatui.model.judgement import judge
 from plasmatui.model.step import Effect
-from plasmatui.nix import mirrors
-from plasmatui.report.advice import step_text
+from plasmatui.nix import raid_status
 from plasmatui.report.faults import headlines
 from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.next_step_text import step_text
 from plasmatui.report.next_steps import Situation
 from plasmatui.storage import lvm, zfs
 from tests.engine import test_on_call
@@ -160,7 +160,7 @@ DATA_ON_MD = [(r"0:38( / /srv/db .* - )zfs tank/db", r"9:127\1ext4 /dev/md127")]
 )
 async def test_step_for_md_follows_from_state_and_role(site, machine, name, replacements, mdstat, recipe, words):
     await break_storage(site, machine, name, *replacements)
-    machine.outputs[mirrors.MD_ARGV[-1]] = f"md127 : {mdstat}\n"
+    machine.outputs[raid_status.MD_ARGV[-1]] = f"md127 : {mdstat}\n"
     assert await findings(site) == {"mirror-degraded": ("md127",)}
     assert (step_of(site).recipe.heading, words in step_text(step_of(site))) == (recipe, True)
 

@@ -13,11 +13,11 @@ from plasmatui.model.expected import Expected
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.operation import NodePlan, RecoverOrder
 from plasmatui.model.words import Power, StepResult
-from plasmatui.operations.members import hosters_rescue, last_good, recover
-from plasmatui.operations.members.condition import Condition
-from plasmatui.operations.members.rolling import LeftOutError
-from plasmatui.operations.members.silence import SILENCE, Life, Signs
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.drain.rolling_steps import LeftOutError
+from plasmatui.operations.recover import last_good_generation, provider_rescue, recover
+from plasmatui.operations.recover.fresh_readings import Condition
+from plasmatui.operations.recover.unresponsive_node import SILENCE, Life, Signs
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
 from tests.support.states import node
 from tests.support.stepwork import StepWork, answer, failure_of, in_turn
 
@@ -52,15 +52,15 @@ class Recovery(StepWork):
         answer(monkeypatch, recover, is_seen_down=False, is_off=(), way_back="NEW CARD", why_boot_stopped="")
         answer(monkeypatch, recover, wait_for_life=Signs(Life.SILENT), remember_target=(None, None))
         answer(monkeypatch, recover, in_maintenance=contextlib.nullcontext(), pinned=contextlib.nullcontext())
-        answer(monkeypatch, last_good, outcome="", why_impossible="", netboot_obstacle="", netboot_doubt="")
-        answer(monkeypatch, last_good, outlook="an older generation is tried")
+        answer(monkeypatch, last_good_generation, outcome="", why_impossible="", netboot_obstacle="", netboot_doubt="")
+        answer(monkeypatch, last_good_generation, outlook="an older generation is tried")
         answer(monkeypatch, recover, System=None)
-        answer(monkeypatch, hosters_rescue, applies_to=False)
+        answer(monkeypatch, provider_rescue, applies_to=False)
         repairs = {"reboot": "reboot", "restart_by_bmc": "reset", "restart_from": "disk", "change_system": "rollback"}
         for function, name in repairs.items():
             monkeypatch.setattr(recover, function, self._repair(name))
-        monkeypatch.setattr(last_good, "boot_last_good", self._repair("last-good"))
-        monkeypatch.setattr(last_good, "keep_running", self._repair("keep"))
+        monkeypatch.setattr(last_good_generation, "boot_last_good", self._repair("last-good"))
+        monkeypatch.setattr(last_good_generation, "keep_running", self._repair("keep"))
         monkeypatch.setattr(recover, "observe", self._observe)
 
     def _repair(self, name):
@@ -174,7 +174,7 @@ async def test_node_that_a_person_switches_off_during_the_wait_stays_off(work, m
         ("reboot", SILENT, [], ""),
         ("reboot", WELL, [], ""),
         ("read-boot reboot", IN_INSTALLER, [], "first"),
-        (last_good.FIRST_STEP, BROKEN_DEFAULT, ["last-good"], None),
+        (last_good_generation.FIRST_STEP, BROKEN_DEFAULT, ["last-good"], None),
     ],
 )
 async def test_next_engine_finishes_a_repair_and_repeats_none(work, done, condition, repairs, former_boot):
@@ -274,5 +274,5 @@ async def test_plan_names_only_what_may_follow(work, condition, suggested, names
 
 
 async def test_plan_for_a_rented_server_needs_neither_console_nor_network_boot(work, monkeypatch):
-    answer(monkeypatch, hosters_rescue, applies_to=True)
+    answer(monkeypatch, provider_rescue, applies_to=True)
     assert "provider's rescue system" in (await work.plan(SILENT)).notes[-1]

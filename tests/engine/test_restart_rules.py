@@ -8,10 +8,10 @@ import pytest
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import Power
-from plasmatui.operations.members import silence
-from plasmatui.operations.members.silence import Life, Signs
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.premise import FRESH, Premise
+from plasmatui.operations.recover import unresponsive_node
+from plasmatui.operations.recover.unresponsive_node import Life, Signs
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.precondition import FRESH, Premise
 from tests.support.states import BOOTED, STOPPED, node
 
 PRINTS = LifeSigns(console_moves=True)
@@ -39,7 +39,7 @@ async def test_rollback_spares_a_node_whose_boot_still_prints(life, fields, rest
     work = MagicMock(act=AsyncMock())
     work.history.was_begun.return_value = False
     work.site.state.return_value = node("n1", **fields)
-    refused = await is_refused(silence.restart_for_rollback(work, "reboot-back", Signs(life), AsyncMock()))
+    refused = await is_refused(unresponsive_node.restart_for_rollback(work, "reboot-back", Signs(life), AsyncMock()))
     assert (work.act.called, refused) == (restarts, not restarts)
 
 
@@ -59,10 +59,14 @@ async def test_power_is_cut_only_if_the_node_is_dead_or_ignores_the_button_in_si
 ):
     controller = AsyncMock(**{"power.side_effect": powers})
     work = MagicMock(controller=lambda: controller, site=AsyncMock())
-    monkeypatch.setattr(silence, "signs_of", AsyncMock(return_value=Signs(life_after_button)))
-    monkeypatch.setattr(silence, "restart", AsyncMock())
-    refused = await is_refused(silence.restart_by_bmc(work, Signs(life)))
-    assert (controller.order_power.called, silence.restart.called, refused) == (presses, restarts, not restarts)
+    monkeypatch.setattr(unresponsive_node, "signs_of", AsyncMock(return_value=Signs(life_after_button)))
+    monkeypatch.setattr(unresponsive_node, "restart", AsyncMock())
+    refused = await is_refused(unresponsive_node.restart_by_bmc(work, Signs(life)))
+    assert (controller.order_power.called, unresponsive_node.restart.called, refused) == (
+        presses,
+        restarts,
+        not restarts,
+    )
 
 
 async def test_evidence_expires_with_each_wait_and_with_time_unless_it_was_renewed_for_this_step():

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 from msgspec.structs import replace
 
-from plasmatui.engine.health import restarts
+from plasmatui.engine.health import restart_monitor
 from plasmatui.engine.health.restart_causes import NOT_KNOWN
 from plasmatui.model.operation import RebootOrder
 from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport
@@ -27,10 +27,10 @@ WATCHDOG = Traces(was_reset_by_watchdog=True)
 class Site(States):
     def __init__(self, monkeypatch):
         super().__init__()
-        self.restarts = restarts.Restarts(self.store, self.memory)
+        self.restarts = restart_monitor.Restarts(self.store, self.memory)
         self._patch = monkeypatch
         self.traces = AsyncMock(return_value=Traces())
-        monkeypatch.setattr(restarts, "ask_traces", self.traces)
+        monkeypatch.setattr(restart_monitor, "ask_traces", self.traces)
         self.restarts.power_report = self._power_report
         self.logged = ()
         self.bmc_seconds = 1
@@ -47,7 +47,7 @@ class Site(States):
         self.restarts.observe(self.set(**fields))
 
     async def findings_after_login(self, boot_id, shutdown=Shutdown.MISSING, *, should_run=True, stage=BOOTED):
-        self._patch.setattr(restarts, "ask_shutdown", AsyncMock(return_value=shutdown))
+        self._patch.setattr(restart_monitor, "ask_shutdown", AsyncMock(return_value=shutdown))
         self.observe(stage=stage, findings=[], operation=0)
         await self.restarts.logged_in(SimpleNamespace(node="n1"), boot_id, should_run=should_run)
         await self.restarts.wait("n1")
@@ -81,7 +81,7 @@ async def test_second_crash_within_an_hour_is_a_lasting_fault_and_a_later_one_is
     assert await site.findings_after_login("b", should_run=False) == []
     for boot_id, id_ in (("c", "restarted"), ("c", "restarted"), ("d", "keeps-restarting")):
         assert await site.findings_after_login(boot_id) == [id_]
-    await asyncio.sleep(restarts.STEADY + 1)
+    await asyncio.sleep(restart_monitor.STEADY + 1)
     assert await site.findings_after_login("d") == []
     assert await site.findings_after_login("e") == ["restarted"]
 
@@ -190,7 +190,7 @@ async def test_traces_are_read_once_and_only_since_the_last_login(site):
 
 async def test_bmc_that_hangs_delays_no_login_and_loses_no_restart(site, monkeypatch):
     site.traces.return_value, site.bmc_seconds = PANIC, 9999
-    monkeypatch.setattr(restarts, "ask_shutdown", AsyncMock(return_value=Shutdown.MISSING))
+    monkeypatch.setattr(restart_monitor, "ask_shutdown", AsyncMock(return_value=Shutdown.MISSING))
     shown = []
     site.restarts.on_cause = lambda _: shown.append(site.evidence())
     began = time.monotonic()
@@ -198,6 +198,8 @@ async def test_bmc_that_hangs_delays_no_login_and_loses_no_restart(site, monkeyp
     assert time.monotonic() - began < 1
     assert site.restarts.findings("n1") == {}
     expected = (f"pstore: {PANIC_LINE}",)
-    assert restarts.Restarts(site.store, site.memory).findings("n1")["restarted"] == expected  # as the next engine
-    await asyncio.sleep(restarts.BMC_TIMEOUT + 1)
+    assert (
+        restart_monitor.Restarts(site.store, site.memory).findings("n1")["restarted"] == expected
+    )  # as the next engine
+    await asyncio.sleep(restart_monitor.BMC_TIMEOUT + 1)
     assert shown == [expected]

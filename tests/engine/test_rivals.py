@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from plasmatui.cli.engine import status_lines
-from plasmatui.engine.process.rivals import OTHER, engine_id, other_engine
+from plasmatui.engine.process.other_engines import OTHER, engine_id, other_engine
 from plasmatui.model import wire
 from plasmatui.model.event import ConsoleChanged
 from plasmatui.model.node import ConsoleState, NodeState

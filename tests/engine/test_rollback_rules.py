@@ -11,14 +11,14 @@ from msgspec.structs import replace
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule, StepResult
-from plasmatui.operations.members.gate import SOAK, UnhealthyError
-from plasmatui.operations.members.rolling import LeftOutError
-from plasmatui.operations.members.silence import SILENCE, Life, Signs
-from plasmatui.operations.members.subject import RESET, Subject
-from plasmatui.operations.members.verdict import Faults, NodeHealth, Problem
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.update import go_back
-from plasmatui.operations.update.method import Change, Method, Target
+from plasmatui.operations.drain.rolling_steps import LeftOutError
+from plasmatui.operations.health_gate.gate import SOAK, UnhealthyError
+from plasmatui.operations.health_gate.judged_system import RESET, Subject
+from plasmatui.operations.health_gate.verdict import Faults, NodeHealth, Problem
+from plasmatui.operations.recover.unresponsive_node import SILENCE, Life, Signs
+from plasmatui.operations.rollback import automatic_rollback
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.update.change_method import Change, Method, Target
 from tests.support.states import STOPPED, finding, node
 from tests.support.stepwork import StepWork, answer, failure_of
 
@@ -36,25 +36,25 @@ def unhealthy(unit, id_="activation-failed"):
 @pytest.fixture
 def work(monkeypatch):
     inert = ("disarm", "activate", "mark", "make_default", "verify_default", "read_loader", "reboot", "wait_for_boot")
-    answer(monkeypatch, go_back, **dict.fromkeys((*inert, "sample_of", "restart_for_rollback", "ask_batch")))
-    answer(monkeypatch, go_back, observe_nixos=ON_OLD, observe_own=ON_OLD, wait_for_life=Signs(Life.ANSWERS))
-    answer(monkeypatch, go_back, system=Mock(), known_marks=Mock(marks={}), on_trial=Subject("new", "first"))
+    answer(monkeypatch, automatic_rollback, **dict.fromkeys((*inert, "sample_of", "restart_for_rollback", "ask_batch")))
+    answer(monkeypatch, automatic_rollback, observe_nixos=ON_OLD, observe_own=ON_OLD, wait_for_life=Signs(Life.ANSWERS))
+    answer(monkeypatch, automatic_rollback, system=Mock(), known_marks=Mock(marks={}), on_trial=Subject("new", "first"))
     answer(
         monkeypatch,
-        go_back,
+        automatic_rollback,
         wait_healthy="well",
         older_problems=(),
         fellow_victims=(),
         read_changes=(),
         trial_boot=None,
     )
-    answer(monkeypatch, go_back, read_boot_id="first", lines_before_boot=("a panic",), was_drained=False)
-    monkeypatch.setattr(go_back, "reset_error", AsyncMock(return_value=NodeFailedError(RESET, "")))
+    answer(monkeypatch, automatic_rollback, read_boot_id="first", lines_before_boot=("a panic",), was_drained=False)
+    monkeypatch.setattr(automatic_rollback, "reset_error", AsyncMock(return_value=NodeFailedError(RESET, "")))
     return StepWork()
 
 
 def marks():
-    return [mark for call in go_back.mark.call_args_list for mark in call.args[1].values()]
+    return [mark for call in automatic_rollback.mark.call_args_list for mark in call.args[1].values()]
 
 
 @pytest.mark.parametrize(
@@ -69,16 +69,16 @@ def marks():
     ],
 )
 async def test_system_is_rejected_only_for_its_own_fault(work, monkeypatch, why, expected, soak):
-    answer(monkeypatch, go_back, fellow_victims=("n2",))
-    error = await go_back.go_back(work, CHANGE, why)
-    assert (marks(), work.acts, go_back.wait_healthy.call_args.args[4]) == (expected, ["go-back"], soak)
+    answer(monkeypatch, automatic_rollback, fellow_victims=("n2",))
+    error = await automatic_rollback.go_back(work, CHANGE, why)
+    assert (marks(), work.acts, automatic_rollback.wait_healthy.call_args.args[4]) == (expected, ["go-back"], soak)
     assert (error.id, error.evidence) == ((why.id, why.evidence) if why else ("uncertain", ()))
     assert error.message.endswith("healthy again")
-    assert not go_back.restart_for_rollback.called
+    assert not automatic_rollback.restart_for_rollback.called
 
 
 async def test_system_that_was_the_default_before_is_never_rejected(work):
-    await go_back.go_back(work, dataclasses.replace(CHANGE, new=Target("old")), SILENT)
+    await automatic_rollback.go_back(work, dataclasses.replace(CHANGE, new=Target("old")), SILENT)
     assert marks() == []
 
 
@@ -109,8 +109,8 @@ INNOCENT, MIGRATED = "was not the cause", "may have migrated"
 async def test_update_is_innocent_only_with_evidence_from_before_it_or_of_hardware(
     work, monkeypatch, why, on_old_system, verdict
 ):
-    answer(monkeypatch, go_back, known_marks=Mock(marks={"new": Mark.UNTRIED}), **on_old_system)
-    error = await go_back.go_back(work, CHANGE, why)
+    answer(monkeypatch, automatic_rollback, known_marks=Mock(marks={"new": Mark.UNTRIED}), **on_old_system)
+    error = await automatic_rollback.go_back(work, CHANGE, why)
     assert [words for words in (INNOCENT, MIGRATED) if words in error.message] == verdict
     assert marks()[-1] is (Mark.NONE if verdict == [INNOCENT] else Mark.REJECTED)
     assert work.record.after == "generation 5 again"
@@ -128,9 +128,9 @@ async def test_update_is_innocent_only_with_evidence_from_before_it_or_of_hardwa
 async def test_boot_that_stops_in_the_firmware_has_not_tried_the_system(work, monkeypatch, boot, mark, id_):
     work.earlier("wait-system", result=StepResult.FAILED)
     stopped = SimpleNamespace(**{"dead_end": True, "is_past_firmware": False, "halted": False, **boot})
-    answer(monkeypatch, go_back, trial_boot=stopped, observe_nixos=replace(ON_OLD, boot_id="second"))
-    assert ((await go_back.go_back(work, CHANGE, SILENT)).id, marks()) == (id_, [mark])
-    assert go_back.wait_for_life.call_args.args[1:] == (0.0, 0.0)
+    answer(monkeypatch, automatic_rollback, trial_boot=stopped, observe_nixos=replace(ON_OLD, boot_id="second"))
+    assert ((await automatic_rollback.go_back(work, CHANGE, SILENT)).id, marks()) == (id_, [mark])
+    assert automatic_rollback.wait_for_life.call_args.args[1:] == (0.0, 0.0)
 
 
 @pytest.mark.parametrize(("resets_itself", "ago", "wait"), [(True, 60, SILENCE), (True, 1000, 0.0), (False, 60, 0.0)])
@@ -138,8 +138,8 @@ async def test_self_test_after_a_crash_gets_its_time_although_the_boot_has_faile
     work.earlier("wait-system", result=StepResult.FAILED)
     panic = finding("kernel-panic", since=time.time() - ago)
     work.site.state = lambda name: node(name, panic, stage=replace(STOPPED, resets_itself=resets_itself))
-    await go_back.go_back(work, CHANGE, SILENT)
-    assert go_back.wait_for_life.call_args.args[1:] == (0.0, wait)
+    await automatic_rollback.go_back(work, CHANGE, SILENT)
+    assert automatic_rollback.wait_for_life.call_args.args[1:] == (0.0, wait)
 
 
 async def test_reset_together_with_other_nodes_is_a_power_cut(work, monkeypatch):
@@ -147,41 +147,44 @@ async def test_reset_together_with_other_nodes_is_a_power_cut(work, monkeypatch)
     work.earlier("see-health", result=StepResult.FAILED)
     failed_at = time.time()
     time.sleep(1000)  # noqa: ASYNC251 - the simulated clock
-    answer(monkeypatch, go_back, fellow_victims=("n2",))
-    await go_back.go_back(work, CHANGE, NodeFailedError(RESET, ""))
-    assert (marks(), go_back.wait_for_life.call_args.args[2]) == ([Mark.UNTRIED], SILENCE)
-    assert go_back.fellow_victims.call_args.kwargs["since"] == failed_at - go_back.SAME_CUT
+    answer(monkeypatch, automatic_rollback, fellow_victims=("n2",))
+    await automatic_rollback.go_back(work, CHANGE, NodeFailedError(RESET, ""))
+    assert (marks(), automatic_rollback.wait_for_life.call_args.args[2]) == ([Mark.UNTRIED], SILENCE)
+    assert automatic_rollback.fellow_victims.call_args.kwargs["since"] == failed_at - automatic_rollback.SAME_CUT
 
 
 async def test_our_own_power_cycle_is_no_reset(work, monkeypatch):
     work.earlier("power-cycle")
-    answer(monkeypatch, go_back, observe_nixos=replace(ON_OLD, boot_id="second"))
-    error = await go_back.go_back(work, CHANGE, SILENT)
+    answer(monkeypatch, automatic_rollback, observe_nixos=replace(ON_OLD, boot_id="second"))
+    error = await automatic_rollback.go_back(work, CHANGE, SILENT)
     assert (error.id, error.evidence) == ("timeout", ("its last line", "a panic"))
 
 
 @pytest.mark.parametrize(("unplanned", "after"), [((), "generation 5 again"), (("power-cycle",), "not known")])
 async def test_dead_node_needs_its_bmc(work, monkeypatch, unplanned, after):
     work.unplanned = unplanned
-    answer(monkeypatch, go_back, wait_for_life=Signs(Life.DEAD))
-    await go_back.go_back(work, CHANGE, SILENT)
-    assert (go_back.restart_for_rollback.called, work.record.after) == (not unplanned, after)
+    answer(monkeypatch, automatic_rollback, wait_for_life=Signs(Life.DEAD))
+    await automatic_rollback.go_back(work, CHANGE, SILENT)
+    assert (automatic_rollback.restart_for_rollback.called, work.record.after) == (not unplanned, after)
 
 
 @pytest.mark.parametrize(
     ("facts", "after"), [(ON_THEIRS, "somebody else's system"), (replace(ON_OLD, running="new"), "not known")]
 )
 async def test_node_that_runs_another_system_afterwards_stays_drained(work, monkeypatch, facts, after):
-    answer(monkeypatch, go_back, observe_nixos=facts)
-    assert isinstance(await go_back.go_back(work, CHANGE, SILENT), LeftOutError)
+    answer(monkeypatch, automatic_rollback, observe_nixos=facts)
+    assert isinstance(await automatic_rollback.go_back(work, CHANGE, SILENT), LeftOutError)
     assert work.record.after == after
 
 
 async def test_specialisation_is_activated_again_after_the_boot(work, monkeypatch):
     old = SimpleNamespace(running="special", default="old", number=5)
     work.earlier("go-back", "reboot-back")
-    answer(monkeypatch, go_back, observe_nixos=[ON_OLD, replace(ON_OLD, running="special")])
-    assert "healthy again" in (await go_back.go_back(work, dataclasses.replace(CHANGE, old=old), SILENT)).message
+    answer(monkeypatch, automatic_rollback, observe_nixos=[ON_OLD, replace(ON_OLD, running="special")])
+    assert (
+        "healthy again"
+        in (await automatic_rollback.go_back(work, dataclasses.replace(CHANGE, old=old), SILENT)).message
+    )
 
 
 @pytest.mark.parametrize(
@@ -196,8 +199,8 @@ async def test_specialisation_is_activated_again_after_the_boot(work, monkeypatc
 )
 async def test_reboot_undoes_only_our_kernel_or_a_failed_activation(work, monkeypatch, done, fields, changes, reboots):
     work.earlier(done)
-    answer(monkeypatch, go_back, observe_own=replace(ON_OLD, **fields), read_changes=changes)
-    await go_back.go_back(work, CHANGE, SILENT)
+    answer(monkeypatch, automatic_rollback, observe_own=replace(ON_OLD, **fields), read_changes=changes)
+    await automatic_rollback.go_back(work, CHANGE, SILENT)
     assert ("reboot-back" in work.acts) is reboots
 
 
@@ -214,25 +217,28 @@ async def test_reboot_undoes_only_our_kernel_or_a_failed_activation(work, monkey
 )
 async def test_boot_default_is_restored_only_if_it_is_our_doing(work, monkeypatch, done, facts, cause, writes):
     work.earlier(done)
-    answer(monkeypatch, go_back, observe_nixos=facts)
-    await go_back.restore_loader(work, CHANGE, cause)
-    assert go_back.make_default.called is writes
+    answer(monkeypatch, automatic_rollback, observe_nixos=facts)
+    await automatic_rollback.restore_loader(work, CHANGE, cause)
+    assert automatic_rollback.make_default.called is writes
 
 
 @pytest.mark.parametrize(
     ("number", "cause", "first_write", "deletes"),
     [
-        (0, go_back.LOADER_FAILED, None, True),
-        (0, "", NodeFailedError(go_back.LOADER_FAILED, ""), True),
-        (0, "", NodeFailedError(go_back.NOT_BEGUN, ""), False),
-        (7, "", NodeFailedError(go_back.LOADER_FAILED, ""), False),
+        (0, automatic_rollback.LOADER_FAILED, None, True),
+        (0, "", NodeFailedError(automatic_rollback.LOADER_FAILED, ""), True),
+        (0, "", NodeFailedError(automatic_rollback.NOT_BEGUN, ""), False),
+        (7, "", NodeFailedError(automatic_rollback.LOADER_FAILED, ""), False),
     ],
 )
 async def test_full_boot_partition_loses_only_our_generation(work, monkeypatch, number, cause, first_write, deletes):
     listed = ((3, "new", ""), (6, "theirs", ""), (7, "new", ""), (8, "new", "other"))
     history = tuple(SimpleNamespace(number=each, system=system, profile=profile) for each, system, profile in listed)
-    answer(monkeypatch, go_back, read_history=history, make_default=[first_write, None], delete_argv=())
+    answer(monkeypatch, automatic_rollback, read_history=history, make_default=[first_write, None], delete_argv=())
     work.earlier("switch")
     change = dataclasses.replace(CHANGE, new=Target("new", number))
-    error = await failure_of(go_back.restore_loader(work, change, cause))
-    assert ([call.args[0] for call in go_back.delete_argv.call_args_list], error is None) == ([[7]] * deletes, deletes)
+    error = await failure_of(automatic_rollback.restore_loader(work, change, cause))
+    assert ([call.args[0] for call in automatic_rollback.delete_argv.call_args_list], error is None) == (
+        [[7]] * deletes,
+        deletes,
+    )

@@ -548,7 +548,7 @@ async def test_reload(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
     running = await start(2)
     async with await running.client() as client:
         seen = await Seen(client).watch()
-        monkeypatch.setattr("plasmatui.engine.used_inventory.load", lambda path: rack(3, path, without_bmc=1))
+        monkeypatch.setattr("plasmatui.engine.active_inventory.load", lambda path: rack(3, path, without_bmc=1))
         reply = await client.ask(wire.Reload())
         assert isinstance(reply, wire.Snapshot)
         assert [node.name for node in reply.nodes] == ["n1", "n2", "n3"]

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from plasmatui.client import connection
-from plasmatui.engine.state.marks import is_own
+from plasmatui.engine.state.notes_and_locks import is_own
 from plasmatui.model import wire
 from plasmatui.model.node import NodeLock
 from plasmatui.model.operation import Origin

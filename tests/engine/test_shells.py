@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.shells import ShellRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory

@@ -9,12 +9,12 @@ import pytest
 
 from plasmatui.cluster.health import HealthChecks
 from plasmatui.cluster.result import ServiceHealth
-from plasmatui.engine.health.silences import Silences
+from plasmatui.engine.health.unreachable_nodes import Silences
 from plasmatui.model.command import CommandError
 from plasmatui.model.words import Health, Power
-from plasmatui.operations.members import silence
-from plasmatui.operations.members.silence import Life, Signs
-from plasmatui.remote.failures import ConnectError, Why
+from plasmatui.operations.recover import unresponsive_node
+from plasmatui.operations.recover.unresponsive_node import Life, Signs
+from plasmatui.remote.connection_errors import ConnectError, Why
 from tests.support.states import BOOTED, DEAD_BMC, booting, finding, node
 from tests.support.stepwork import StepWork, answer
 
@@ -111,9 +111,14 @@ async def test_node_is_dead_only_if_it_is_off_or_its_boot_has_ended(monkeypatch,
     site = StepWork().site
     site.machines.controller().power = AsyncMock(return_value=seen.get("power", Power.ON))
     site.boots.current.return_value = seen.get("boot")
-    answer(monkeypatch, silence, until_answered=seen.get("login", CommandError("ssh-lost", "")), is_in_initrd=False)
+    answer(
+        monkeypatch,
+        unresponsive_node,
+        until_answered=seen.get("login", CommandError("ssh-lost", "")),
+        is_in_initrd=False,
+    )
     answer(monkeypatch, HealthChecks, node=(ServiceHealth("n1", "iam", **seen.get("service", {})),))
-    signs = await silence.signs_of("n1", site)
+    signs = await unresponsive_node.signs_of("n1", site)
     assert (signs.life, signs.refuses_connections) == (life, False)
 
 
@@ -128,8 +133,11 @@ async def test_node_is_dead_only_if_it_is_off_or_its_boot_has_ended(monkeypatch,
 )
 async def test_each_sign_has_its_own_wait(monkeypatch, life, result, seconds):
     work, began = StepWork(), time.monotonic()
-    answer(monkeypatch, silence, signs_of=[*[Signs(life)] * 20, Signs(Life.ANSWERS)], wait_for_system=None)
-    assert ((await silence.wait_for_life(work, 20, 50)).life, round(time.monotonic() - began)) == (result, seconds)
+    answer(monkeypatch, unresponsive_node, signs_of=[*[Signs(life)] * 20, Signs(Life.ANSWERS)], wait_for_system=None)
+    assert ((await unresponsive_node.wait_for_life(work, 20, 50)).life, round(time.monotonic() - began)) == (
+        result,
+        seconds,
+    )
     assert work.site.monitoring.login_failed.called is (life is Life.SILENT)
 
 
@@ -139,4 +147,4 @@ async def test_each_sign_has_its_own_wait(monkeypatch, life, result, seconds):
 def test_boot_is_under_way_for_as_long_as_a_self_test(outcome, ago, expected):
     site = StepWork().site
     site.boots.current.return_value = boot(outcome=outcome, begin=time.time() - ago)
-    assert silence.is_booting("n1", site) is expected
+    assert unresponsive_node.is_booting("n1", site) is expected

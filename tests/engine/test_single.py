@@ -20,7 +20,7 @@ import pytest
 from plasmatui.client import EngineUnreachableError, connect, connect_or_start
 from plasmatui.client import attach as client_module
 from plasmatui.engine.process import process as process_module
-from plasmatui.engine.process.claim import Claim
+from plasmatui.engine.process.inventory_lock import Claim
 from plasmatui.engine.process.process import EngineLock, EngineRunsError, make_directories
 from plasmatui.model import wire
 from plasmatui.paths import EnginePaths, engine_paths

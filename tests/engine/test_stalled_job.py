@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.operations.runner import local_jobs
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 
 WARNING = "warning: error: unable to download 'https://cache/a.nar': Could not resolve hostname (6); retrying in 281 ms"
 

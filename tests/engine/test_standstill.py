@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from plasmatui.engine.process.standstill import Standstills
+from plasmatui.engine.process.suspension import Standstills
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import OperationRecord, RollbackOrder, Step
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations import kinds
+from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import Kind
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.node_work import NodeWork
 from tests.engine.conftest import until
 from tests.engine.test_survival import Rig, World
 
@@ -61,7 +61,7 @@ class Shaky:
         rig.runner._site = replace(rig.site, stood_still=lambda since: still if since <= self._ends else 0.0)
         steps = (Step("copy", "Copy", "copy", 30.0, disruptive=True), Step("check", "Check", "check", 30.0))
         kind = Kind(self.act, lambda *_: steps, lambda _: 3, bmc=False, verb="copy")
-        monkeypatch.setitem(kinds.KINDS, RollbackOrder, kind)
+        monkeypatch.setitem(kind_registry.KINDS, RollbackOrder, kind)
 
     async def act(self, work: NodeWork, order: RollbackOrder) -> None:
         async def seen() -> bool | None:

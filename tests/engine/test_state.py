@@ -8,7 +8,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.engine.state.batch import KEPT_EVENTS, Batch
+from plasmatui.engine.state.change_batch import KEPT_EVENTS, Batch
 from plasmatui.engine.state.reducer import reduce
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.operations.runner.guard import LONG, GuardCheck
-from plasmatui.operations.runner.ports import Ends, Refusal
+from plasmatui.operations.runner.guard_check import LONG, GuardCheck
+from plasmatui.operations.runner.interfaces import Ends, Refusal
 
 
 class Guard:

@@ -6,11 +6,11 @@ from unittest.mock import AsyncMock
 import pytest
 
 from plasmatui.checks.filesystems import FILE_SYSTEMS
-from plasmatui.engine.health.missing import Comparison
+from plasmatui.engine.health.missing_storage import Comparison
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.command import Completed
 from plasmatui.model.parts import ZFS, Part, PartFault, PartKind, Reading
-from plasmatui.nix.mirrors import MD, DiskNames
+from plasmatui.nix.raid_status import MD, DiskNames
 from plasmatui.storage import mount_origin
 from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
 from plasmatui.storage.fstab import parse_fstab

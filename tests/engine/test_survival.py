@@ -21,14 +21,14 @@ from plasmatui.model.node import Node
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RollbackOrder, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations import kinds
+from plasmatui.operations import kind_registry
 from plasmatui.operations.kind import Kind
-from plasmatui.operations.runner import guard as passage
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner import guard_check as passage
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.interfaces import Ends
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.pacing import Budget, Starts
-from plasmatui.operations.runner.ports import Ends
 from plasmatui.operations.runner.runner import Runner, UnknownOperationError
-from plasmatui.operations.runner.work import NodeWork
 from tests.engine.conftest import until
 from tests.engine.fakes import FakeBackend, FakeGuard, make_site, rack
 from tests.engine.test_operations import Ledger
@@ -121,7 +121,7 @@ class Rig:
 def world(monkeypatch: pytest.MonkeyPatch) -> World:
     made = World()
     kind = Kind(made.act, made.steps, lambda _: 3, bmc=False, verb="wipe")
-    monkeypatch.setitem(kinds.KINDS, RollbackOrder, kind)
+    monkeypatch.setitem(kind_registry.KINDS, RollbackOrder, kind)
     return made
 
 
@@ -432,8 +432,8 @@ async def test_a_person_may_take_longer_than_the_step(rig: Rig, monkeypatch: pyt
 
         await work.look("check", ask)
 
-    kind = msgspec_replace(kinds.kind_for(RollbackOrder), act)
-    monkeypatch.setitem(kinds.KINDS, RollbackOrder, replace(kind, steps=lambda *_: steps))
+    kind = msgspec_replace(kind_registry.kind_for(RollbackOrder), act)
+    monkeypatch.setitem(kind_registry.KINDS, RollbackOrder, replace(kind, steps=lambda *_: steps))
     rig.runner.start(ORDER, ("n1",), "anna")
     await until(lambda: rig.node().state is HELD)
     late = asyncio.get_running_loop().time() + 4 * steps[0].limit
@@ -456,8 +456,8 @@ async def test_step_that_hangs_shows_its_suspicious_lines(rig: Rig, monkeypatch:
         work.log("error: of an earlier step")
         await work.look("check", hang)
 
-    kind = msgspec_replace(kinds.kind_for(RollbackOrder), act)
-    monkeypatch.setitem(kinds.KINDS, RollbackOrder, replace(kind, steps=lambda *_: steps))
+    kind = msgspec_replace(kind_registry.kind_for(RollbackOrder), act)
+    monkeypatch.setitem(kind_registry.KINDS, RollbackOrder, replace(kind, steps=lambda *_: steps))
     rig.runner.start(ORDER, ("n1",), "anna")
     await rig.ended()
     assert (rig.node().error, rig.node().evidence) == ("timeout", (warning,))
@@ -474,7 +474,7 @@ async def test_a_long_step_is_asked_to_stop(rig: Rig, monkeypatch: pytest.Monkey
 
         await work.act("wipe", long, stop=stopped.set)
 
-    monkeypatch.setitem(kinds.KINDS, RollbackOrder, msgspec_replace(kinds.kind_for(RollbackOrder), act))
+    monkeypatch.setitem(kind_registry.KINDS, RollbackOrder, msgspec_replace(kind_registry.kind_for(RollbackOrder), act))
     rig.runner.start(ORDER, ("n1",), "anna")
     await until(lambda: bool(rig.node().steps))
     await asyncio.sleep(0.02)

@@ -13,10 +13,10 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from plasmatui.engine.health import declared
-from plasmatui.engine.health.machines import Machines
-from plasmatui.engine.health.system_looks import SystemLooks, version_of
-from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.health import declared_system
+from plasmatui.engine.health.machine_monitor import Machines
+from plasmatui.engine.health.system_monitor import SystemLooks, version_of
+from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, Profile
 from plasmatui.journal.memory import Memory
@@ -26,8 +26,8 @@ from plasmatui.model.event import PowerSeen, StageSeen
 from plasmatui.model.health import NodeServices, ServiceState
 from plasmatui.model.node import Node, StageState
 from plasmatui.model.words import Health, Power, Stage
-from plasmatui.nix.mirrors import MD_ARGV
-from plasmatui.remote import apart
+from plasmatui.nix.raid_status import MD_ARGV
+from plasmatui.remote import isolated_queries
 from plasmatui.remote.units import units_argv
 from plasmatui.text import is_clean
 from tests.support.watched import one_by_one
@@ -83,7 +83,7 @@ class FakeHosts:
 
 @pytest.fixture
 def hosts(monkeypatch: pytest.MonkeyPatch) -> FakeHosts:
-    monkeypatch.setattr(apart, "run_batch", one_by_one)
+    monkeypatch.setattr(isolated_queries, "run_batch", one_by_one)
     return FakeHosts()
 
 
@@ -209,7 +209,7 @@ async def test_what_the_flake_declares_is_compared_when_asked(
             raise CommandError("command-failed", "the flake: no such node")
         return NEW
 
-    monkeypatch.setattr(declared, "declared_system", of_flake)
+    monkeypatch.setattr(declared_system, "declared_system", of_flake)
     hosts.system("n3").state = state(NEW, NEW, NEW)
     await looks.check_machines(("n1", "n2", "n3"), declared=True)
     assert store.systems["n1"].differs
@@ -228,12 +228,12 @@ async def test_a_flake_that_cannot_be_evaluated_is_explained(tmp_path: Path, loo
     nix.chmod(0o755)
     inventory = dataclasses.replace(looks._inventory(), tools=str(tmp_path), flake="/f")
     with pytest.raises(CommandError, match=r"^the flake: "):
-        await declared.declared_system(inventory, "n1")
+        await declared_system.declared_system(inventory, "n1")
     nix.write_text(f"#!/bin/sh\nprintf %s /nix/store/{'a' * 32}-nixos-system-n1-25.11.2\n")
-    path = await declared.declared_system(inventory, "n1")
+    path = await declared_system.declared_system(inventory, "n1")
     assert version_of(path, "n1") == "25.11.2 (aaaaaa)"
     with pytest.raises(CommandError, match="names no flake"):
-        await declared.declared_system(dataclasses.replace(inventory, flake=""), "n1")
+        await declared_system.declared_system(dataclasses.replace(inventory, flake=""), "n1")
 
 
 async def test_only_what_is_installed_and_not_off_is_asked_by_itself(looks: SystemLooks, store: Store) -> None:

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.client import EngineError
-from plasmatui.engine.boots.followers import PAGE, Followers
-from plasmatui.engine.boots.usual import ENOUGH, UsualTimes
+from plasmatui.engine.boots.log_followers import PAGE, Followers
+from plasmatui.engine.boots.stage_durations import ENOUGH, UsualTimes
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.inventory.loader import load

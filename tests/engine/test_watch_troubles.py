@@ -160,7 +160,7 @@ async def test_lines_of_a_journal_and_of_consoles_are_shown_again_by_the_next_en
 async def test_reload_changes_no_boot(
     start: Start, inventory: Inventory, server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("plasmatui.engine.boots.boots.SLICE", 0.0)  # every step lets other tasks run
+    monkeypatch.setattr("plasmatui.engine.boots.boot_tracker.SLICE", 0.0)  # every step lets other tasks run
     running = await start(inventory=inventory)
     await following(running)
     for banner in (b"iPXE initialising devices...ok\r\n", b"\r\n" + RESET):

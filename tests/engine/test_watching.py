@@ -12,12 +12,12 @@ import pytest_asyncio
 from plasmatui.base import masking, process
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.fleet_controller import FleetController
-from plasmatui.bmc.member import Clock
+from plasmatui.bmc.fleet_member import Clock
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.health.hardware import HardwareWatch
-from plasmatui.engine.health.rounds import Rounds
-from plasmatui.engine.health.system_looks import _evidence
-from plasmatui.engine.operations.failed import FailedOperations
+from plasmatui.engine.health.hardware_monitor import HardwareWatch
+from plasmatui.engine.health.periodic_checks import Rounds
+from plasmatui.engine.health.system_monitor import _evidence
+from plasmatui.engine.operations.failed_operations import FailedOperations
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.bmc import SUMMARY, SensorReading

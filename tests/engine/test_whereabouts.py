@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.engine.identity.whereabouts import Directory, decide
+from plasmatui.engine.identity.pending_moves import Directory, decide
 
 
 def directory(folders, owners="", files=None):

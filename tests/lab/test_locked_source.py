@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import UpdateOrder
-from plasmatui.operations.runner.locking import locked
+from plasmatui.operations.runner.flake_locking import locked
 from tests.lab.test_renew_lock import commit, version_in
 from tests.support.realnix import private_nix
 

@@ -8,7 +8,7 @@ import pytest
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.nix.reachability import Access
 from plasmatui.operations.install import network_trial
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 from tests.lab.node.lab import ADDRESS
 from tests.lab.node.marks import REAL_NODE
 from tests.lab.node.node import SSH

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from plasmatui.base import process
+from plasmatui.engine.alerts import notifier, scheduler
 from plasmatui.engine.devices import make_devices
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.health import hardware, rounds
-from plasmatui.engine.process import news, notifier
+from plasmatui.engine.health import hardware_monitor, periodic_checks
 from plasmatui.engine.process.process import make_directories
 from plasmatui.inventory.loader import load
 from plasmatui.paths import engine_paths
@@ -40,10 +40,10 @@ sensor_set_event_support 0x20 0 10 enable scanning per-state {0} {0} {0} {0}
 
 async def test_a_failed_part_and_its_repair_are_one_message_each(tmp_path, monkeypatch):
     for module, names in (
-        (rounds, "FIRST TICK SETTLE"),
-        (hardware, "INTERVAL SPIN_UP SECOND_SAMPLE"),
+        (periodic_checks, "FIRST TICK SETTLE"),
+        (hardware_monitor, "INTERVAL SPIN_UP SECOND_SAMPLE"),
         (notifier, "TICK"),
-        (news, "QUIET PATIENCE"),
+        (scheduler, "QUIET PATIENCE"),
     ):
         for name in names.split():
             monkeypatch.setattr(module, name, 0.1)

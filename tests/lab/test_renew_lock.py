@@ -10,8 +10,8 @@ import pytest
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.nix.flake import FEATURES
-from plasmatui.operations.runner.locking import locked
-from plasmatui.operations.update import new_packages
+from plasmatui.operations.runner.flake_locking import locked
+from plasmatui.operations.update import lock_renewal
 from plasmatui.pxe.render.quoting import GENERATED
 from tests.support.realnix import private_nix
 
@@ -60,7 +60,7 @@ def site(tmp_path, monkeypatch, request):
 
 async def plan(site, **options):
     order, _ = await locked(UpdateOrder(**options), ("n1",), site)
-    return order, " ".join(new_packages.with_lock_notes(order, (NodePlan("n1"),))[0].notes)
+    return order, " ".join(lock_renewal.with_lock_notes(order, (NodePlan("n1"),))[0].notes)
 
 
 async def test_new_packages_come_only_on_request_and_the_lock_stays_until_it_is_written(site, tmp_path):
@@ -77,10 +77,10 @@ async def test_new_packages_come_only_on_request_and_the_lock_stays_until_it_is_
     assert "New lock: nixpkgs " in notes
 
     lock.write_bytes(old + b"\n")
-    assert "somebody has changed" in new_packages._write(order.flake, order.flake.renewal, lock)
+    assert "somebody has changed" in lock_renewal._write(order.flake, order.flake.renewal, lock)
     lock.write_bytes(old)
     for _ in range(2):  # each node does it
-        assert new_packages._write(order.flake, order.flake.renewal, lock) == ""
+        assert lock_renewal._write(order.flake, order.flake.renewal, lock) == ""
     assert version_in((await plan(site))[0].flake.reference) == "new"
 
 
@@ -96,7 +96,7 @@ async def test_next_release_is_named_in_flake_nix(site, tmp_path, monkeypatch):
     commit(tmp_path / "next", "version", "next")
     main = tmp_path / "f/flake.nix"
     main.write_text(main.read_text().replace('/nixpkgs"', '/next"'))
-    monkeypatch.setattr(new_packages, "time", SimpleNamespace(time=lambda: 1578000000))  # a day after the commit
+    monkeypatch.setattr(lock_renewal, "time", SimpleNamespace(time=lambda: 1578000000))  # a day after the commit
     order, notes = await plan(site, renew_lock=True)
     assert (version_in(order.flake.reference), "security" in notes) == ("next", False)
 
@@ -106,4 +106,4 @@ async def test_flake_elsewhere_is_not_renewed(site, tmp_path, monkeypatch):
     inventory = site.inventory()
     monkeypatch.setattr("plasmatui.nix.flake.reference", lambda _: str(tmp_path / "f"))
     site.inventory = lambda: dataclasses.replace(inventory, flake="github:example/fleet")
-    assert "Run `nix flake update` where" in new_packages.not_renewed((await plan(site, renew_lock=True))[0])
+    assert "Run `nix flake update` where" in lock_renewal.not_renewed((await plan(site, renew_lock=True))[0])

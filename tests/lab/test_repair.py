@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.nix.mirrors import MD_ARGV, DiskNames, parse_md
+from plasmatui.nix.raid_status import MD_ARGV, DiskNames, parse_md
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.disko import guest as disko

@@ -17,7 +17,7 @@ import pytest
 from plasmatui.nix.disks.disks import LSBLK_ARGV, PVS_ARGV
 from plasmatui.operations.install.data_disks import confirm_formatting, read_formatted
 from plasmatui.operations.install.disks import check_other_disks, clear_disks, read_disks
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
 from tests.lab.disko.guest import LAYOUTS, boot, evaluate
 
 VARIABLE = "PLASMATUI_LAB_DISKS"

@@ -22,11 +22,11 @@ from plasmatui.flake.node_configs import IMAGES
 from plasmatui.inventory.catalogue import DISK_LAYOUTS, SERVICES
 from plasmatui.inventory.loader import load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
+from plasmatui.nix.configured_nics import APPLY as NETWORKS
+from plasmatui.nix.configured_nics import Networks
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.labels import label_clashes
 from plasmatui.nix.flake import Location
-from plasmatui.nix.networks import APPLY as NETWORKS
-from plasmatui.nix.networks import Networks
 from plasmatui.offline.installer import RELEASE
 from plasmatui.pxe.images.access import KEYS_CREDENTIAL
 from plasmatui.pxe.render import fingerprints

@@ -12,10 +12,10 @@ from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
+from plasmatui.nix.configured_nics import APPLY as NETWORKS
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.pools import pool_obstacles
 from plasmatui.nix.flake import Location
-from plasmatui.nix.networks import APPLY as NETWORKS
 from plasmatui.nix.reachability import APPLY as ACCESS
 from plasmatui.nix.reachability import Access, obstacles, why_not_triable
 from plasmatui.setup.files import Files

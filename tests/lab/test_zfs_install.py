@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from plasmatui.engine.health.part_faults import NodeParts
-from plasmatui.engine.health.storage import FIRST_QUESTIONS, Circumstances, read_storage
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.remote.apart import ask_apart
+from plasmatui.engine.health.storage_readings import FIRST_QUESTIONS, Circumstances, read_storage
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.remote.isolated_queries import ask_apart
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.disko import guest as disko

@@ -14,7 +14,7 @@ from tests.bench.rack import rack_process
 
 ENGINE = """
 import sys, time
-from plasmatui.engine.process.claim import Claim
+from plasmatui.engine.process.inventory_lock import Claim
 from plasmatui.engine.process.process import make_directories
 from plasmatui.paths import engine_paths
 paths = engine_paths(sys.argv[1])

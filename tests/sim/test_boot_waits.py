@@ -19,8 +19,8 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.wire import StartOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule, StepResult
-from plasmatui.operations.members import last_good
 from plasmatui.operations.power import boot_wait
+from plasmatui.operations.recover import last_good_generation
 from plasmatui.sim.machine import boot_text, firmware
 from plasmatui.sim.machine.steps import Step, line
 from tests.sim.test_provision_answers import started
@@ -152,7 +152,7 @@ def test_boot_that_ends_in_the_installer_ends_its_order_within_a_minute(order, f
     ("step", "fault"), matrix(["wait-installer"], OF_NETWORK_BOOTS.split()) + matrix(["wait-good"], OF_DISK_BOOTS)
 )
 def test_boot_of_a_recovery_that_stops_ends_it_within_a_minute(step, fault, monkeypatch):
-    monkeypatch.setattr(last_good, "MAX_ATTEMPTS", 1)
+    monkeypatch.setattr(last_good_generation, "MAX_ATTEMPTS", 1)
     with boot_rig() as rig:
         assert rig.run(PowerOrder(PowerAction.OFF)).state is DONE
         rig.site.rack.fault(NODE, "generation-unbootable")

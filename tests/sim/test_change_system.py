@@ -23,8 +23,9 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction, RebootRule
 from plasmatui.nix.trials import ARM_DELAY
-from plasmatui.operations.members import recover
-from plasmatui.operations.update import go_back, trial
+from plasmatui.operations.recover import recover
+from plasmatui.operations.rollback import automatic_rollback
+from plasmatui.operations.update import trial_activation
 from plasmatui.sim.host.system import Generation, make_toplevel
 from plasmatui.workloads.plasmavmc import PlasmaVmc
 from tests.support.operator import Operator, node_of, step_of, told
@@ -231,21 +232,21 @@ def test_firmware_that_is_silent_for_long_keeps_its_power(rack, node):
 
 @pytest.mark.parametrize("late", [ARM_DELAY - 0.1, ARM_DELAY + 20], ids=["as its timer fires", "while it counts down"])
 def test_rollback_is_cancelled_in_time_after_a_slow_check(rack, node, monkeypatch, late):
-    host, answers = rack.rack.rack.machines[node].host, trial._answers
+    host, answers = rack.rack.rack.machines[node].host, trial_activation._answers
 
     async def slowly(*arguments):
         await answers(*arguments)
         timer = next(unit for unit in host.units.all() if unit.name.endswith("-back.timer"))
         await host.clock.sleep(late - (host.clock.wall() - timer.since) * host.clock.speed)
 
-    monkeypatch.setattr(trial, "_answers", slowly)
+    monkeypatch.setattr(trial_activation, "_answers", slowly)
     record = update(rack, node, reboot=RebootRule.NEVER)
     assert record.state is DONE, told(record)
 
 
 def test_node_that_refuses_the_login_keeps_its_power(rack, operator, node, monkeypatch):
-    monkeypatch.setattr(trial, "SILENCE", -30.0)
-    monkeypatch.setattr(go_back, "PATIENCE", 5.0)
+    monkeypatch.setattr(trial_activation, "SILENCE", -30.0)
+    monkeypatch.setattr(automatic_rollback, "PATIENCE", 5.0)
     orders = counters(rack, node).orders
     release(rack, next(DAYS), system_of(rack, node).booted.kernel)
     number = operator.start(UpdateOrder(settle=6, confirm=10), node)

@@ -12,9 +12,9 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.operation import RebootOrder, RollbackOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule, StepResult
-from plasmatui.nix import history
+from plasmatui.nix import system_history
 from plasmatui.nix.generations import PROFILE
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.sim.host.commands.table import find_command
 from plasmatui.sim.host.shell import Shell, no_input
 from plasmatui.sim.host.system import make_toplevel
@@ -91,7 +91,7 @@ class Node:
 
     @property
     def marks(self):
-        links = ((path, file) for path, file in self.system.files.walk(history.MARKS) if file.is_link)
+        links = ((path, file) for path, file in self.system.files.walk(system_history.MARKS) if file.is_link)
         return {f"/nix/store/{path.rpartition('/')[2]}": file.data.decode() for path, file in links}
 
     async def has_booted(self):
@@ -233,7 +233,7 @@ def test_rollback_timer_is_set_again_after_a_reset_before_the_activation(monkeyp
         units.extend(unit.name for unit in node.system.units.all())
 
     units = []
-    monkeypatch.setattr("plasmatui.operations.update.trial.REARM", LONG)
+    monkeypatch.setattr("plasmatui.operations.update.trial_activation.REARM", LONG)
     check_disturbed(kernel_update, "test", resets)
     assert any("-back." in name for name in units)
 

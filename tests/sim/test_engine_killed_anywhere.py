@@ -15,12 +15,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from plasmatui.engine.boots import watch
+from plasmatui.engine.boots import boot_watch
 from plasmatui.model.bmc import Device
 from plasmatui.model.operation import BootOrder, InstallOrder, Order
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.orders.bmc import SetBiosOrder
-from plasmatui.operations.kinds import word_of
+from plasmatui.operations.kind_registry import word_of
 from tests.support.killing import BARE, VOTERS, WORKER, Kills, Story, begin, differences, end
 
 MORE = int(os.environ.get("PLASMATUI_KILLS", "0"))
@@ -83,7 +83,7 @@ def test_an_installation_goes_on_after_kills_in_all_its_steps(kills: Kills) -> N
 
 def test_a_host_key_that_an_engine_has_seen_outlives_it(monkeypatch: pytest.MonkeyPatch) -> None:
     """Else the machine is booted again."""
-    monkeypatch.setattr(watch, "KEEP", 600.0)  # no periodic write helps
+    monkeypatch.setattr(boot_watch, "KEEP", 600.0)  # no periodic write helps
     check(BootOrder(), WAYS[0])
 
 

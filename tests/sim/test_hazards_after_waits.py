@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from plasmatui.operations.members import rolling, workloads
+from plasmatui.operations.drain import rolling_steps, workloads
 from plasmatui.operations.runner import hazard_check
 from plasmatui.sim.host.commands import table
 from plasmatui.storage import presence
@@ -93,13 +93,13 @@ def test_node_that_becomes_busy_while_it_waits_for_quorum_is_not_rebooted():
 
 def test_window_that_closes_during_a_hold_is_waited_for(monkeypatch):
     with scene_of(PLAIN) as scene:
-        monkeypatch.setattr(rolling, "may_disturb", lambda *_: False)
+        monkeypatch.setattr(rolling_steps, "may_disturb", lambda *_: False)
         number = scene.start("reboot NODE")
         scene.story.wait(20)
         open_console(scene)()
-        monkeypatch.setattr(rolling, "may_disturb", lambda *_: True)
+        monkeypatch.setattr(rolling_steps, "may_disturb", lambda *_: True)
         assert "is typing" in outcome(scene, number)
-        monkeypatch.setattr(rolling, "may_disturb", lambda *_: False)
+        monkeypatch.setattr(rolling_steps, "may_disturb", lambda *_: False)
         scene.type(f"ops release {number} NODE continue")
         scene.story.wait(30)
         assert (scene.row(number).disturbed, scene.row(number).steps[-1].id) == (False, "wait-turn"), scene.told

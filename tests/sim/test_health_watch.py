@@ -12,8 +12,8 @@ import pytest_asyncio
 
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.replication import check_replication
-from plasmatui.engine.health.health import HealthWatch
-from plasmatui.engine.health.workloads import WorkloadWatch
+from plasmatui.engine.health.service_monitor import HealthWatch
+from plasmatui.engine.health.workload_monitor import WorkloadWatch
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.journal.sqlite import SqliteJournal

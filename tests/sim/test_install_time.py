@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.model.operation import ProvisionOrder, ReplaceOrder, ReprovisionOrder
 from plasmatui.model.words import OperationState
-from plasmatui.operations.install import anywhere, install, needs
+from plasmatui.operations.install import install, nixos_anywhere, prerequisites
 from plasmatui.operations.runner import runner
 from plasmatui.sim.tools import building
 from plasmatui.sim.tools import nix as sim_nix
@@ -41,10 +41,10 @@ def is_at(id_: str):
 
 
 def test_a_blank_node_is_evaluated_twice_and_boots_while_its_system_is_built(rack, monkeypatch):
-    evaluations, calls, evaluated, phase_argv = [], [], sim_nix.evaluated, anywhere.phase_argv
+    evaluations, calls, evaluated, phase_argv = [], [], sim_nix.evaluated, nixos_anywhere.phase_argv
     monkeypatch.setattr(sim_nix, "evaluated", lambda *args: evaluations.append(args[1]) or evaluated(*args))
-    monkeypatch.setattr(anywhere, "phase_argv", lambda *args: calls.append(phase_argv(*args)) or calls[-1])
-    monkeypatch.setattr(anywhere, "parse_caches", lambda _: True)
+    monkeypatch.setattr(nixos_anywhere, "phase_argv", lambda *args: calls.append(phase_argv(*args)) or calls[-1])
+    monkeypatch.setattr(nixos_anywhere, "parse_caches", lambda _: True)
     monkeypatch.setattr(building, "_LAST_SECONDS", 1000.0)
     operator = Operator(rack)
     plan = operator.plan(ProvisionOrder(), NODE)
@@ -75,7 +75,7 @@ def test_nothing_is_wiped_if_the_build_fails_during_the_boot(rack):
 
 
 def test_nothing_is_wiped_without_a_key_that_only_the_built_script_names(rack, monkeypatch):
-    for module in (install, needs):
+    for module in (install, prerequisites):
         monkeypatch.setattr(
             module, "script_text", lambda path: path and "cryptsetup open DISK --key-file /tmp/data.key"
         )

@@ -6,7 +6,7 @@ import re
 import asyncssh
 import pytest
 
-from plasmatui.engine.state.installed import SYSTEM
+from plasmatui.engine.state.installed_systems import SYSTEM
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import (
     BootOrder,
@@ -17,8 +17,8 @@ from plasmatui.model.operation import (
     ReprovisionOrder,
 )
 from plasmatui.model.words import Health, Lifecycle, OperationState, PowerAction
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from tests.support.rackengine import printing
 from tests.support.rackworld import rack_world
 

@@ -11,8 +11,8 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.operation import DrainOrder, RecoverOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule
-from plasmatui.nix.history import MARKS
-from plasmatui.operations.update.known_marks import known_marks
+from plasmatui.nix.system_history import MARKS
+from plasmatui.operations.update.generation_marks import known_marks
 from plasmatui.sim.host.system import InstalledSystem, make_toplevel
 from plasmatui.sim.servers import boot_files
 from tests.support.operator import Operator, told

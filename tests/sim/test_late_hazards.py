@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.engine.health.system_monitor import SystemLooks
 from plasmatui.model.typist import TYPING_TIMEOUT
 from tests.support.days.meanwhile import lose_disk, open_console, output_of, start_typing, stop_service
 from tests.support.days.scene import scene_of

@@ -25,9 +25,9 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
 from plasmatui.model.operation import BootOrder, PowerOrder, RebootOrder
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.operations import cards
-from plasmatui.operations.power import learning
-from plasmatui.operations.power.learning import Verdict, whose
+from plasmatui.operations import booting_nics
+from plasmatui.operations.power import address_learning
+from plasmatui.operations.power.address_learning import Verdict, whose
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
 from plasmatui.pxe.builtin.observed import sightings_file
@@ -199,7 +199,7 @@ def test_a_card_is_taken_only_if_the_evidence_names_one_node(bmcs, shown_by, ask
         identities=SimpleNamespace(marks=lambda node: (marks[node], "")),
         state=lambda node: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: console.get(node))),
     )
-    (evidence,) = learning.evidence_for([Arrival(STRANGER, 0.0, uuid=asked)], site).values()
+    (evidence,) = address_learning.evidence_for([Arrival(STRANGER, 0.0, uuid=asked)], site).values()
     assert whose(evidence, "a") is verdict
 
 
@@ -224,7 +224,7 @@ def test_the_cards_of_many_nodes_share_an_edit(monkeypatch: pytest.MonkeyPatch) 
     nodes, edits, apply = [f"node0{number}" for number in range(1, 5)], [], Edit.apply
     with started(dict.fromkeys(nodes, BLANK), nodes=4) as lab:
         monkeypatch.setattr(Edit, "apply", lambda edit: (edits.append(edit.nodes), apply(edit)))
-        monkeypatch.setattr(cards, "PAUSE_PER_NODE", 1.0)
+        monkeypatch.setattr(booting_nics, "PAUSE_PER_NODE", 1.0)
         lab.done(lab.operator.start(BootOrder(), *nodes))
         assert [lab.entry(node) for node in nodes] == [lab.truth(node) for node in nodes]
         assert len(edits) <= 2, edits
@@ -279,7 +279,11 @@ def test_a_machine_without_bmc_is_switched_on_and_confirmed_by_a_person() -> Non
 @pytest.mark.slow
 def test_a_machine_that_waits_for_an_answer_is_in_no_loop() -> None:
     with started({"node01": BLANK}) as lab, pytest.MonkeyPatch.context() as patch:
-        patch.setattr(learning, "evidence_for", lambda each, _: dict.fromkeys(each, cards.Evidence(frozenset(), "")))
+        patch.setattr(
+            address_learning,
+            "evidence_for",
+            lambda each, _: dict.fromkeys(each, booting_nics.Evidence(frozenset(), "")),
+        )
         lab.question(lab.operator.start(BootOrder(), "node01"))
         lab.site.do(asyncio.sleep(100))
         log = lab.inside(lambda: Path(load(lab.site.inventory).pxe.directory, "http.log").read_text())

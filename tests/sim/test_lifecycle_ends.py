@@ -13,12 +13,12 @@ import random
 
 import pytest
 
-from plasmatui.engine.health.facts import FIRST_START
+from plasmatui.engine.health.service_states import FIRST_START
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import BootOrder, DrainOrder, InstallOrder, ProvisionOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.words import Lifecycle, OperationState
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from tests.sim.test_engine_killed_anywhere import orders
 from tests.support.rackengine import printing
 from tests.support.rackworld import rack_world

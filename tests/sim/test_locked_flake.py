@@ -23,9 +23,9 @@ from plasmatui.model.words import OperationState
 from plasmatui.nix import programs
 from plasmatui.nix.flake import parse_locked
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.install import install, nix_calls, source
-from plasmatui.operations.runner import locking
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.install import confirmed_source, install, nix_calls
+from plasmatui.operations.runner import flake_locking
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.sim import toyflake
 from tests.support.mistakes import carry_out, confirm
 from tests.support.operator import Operator, told
@@ -91,7 +91,7 @@ def test_update_builds_with_progress_and_lists_each_distinct_system(rack):
 
 
 def test_renewed_lock_is_written_only_when_a_node_runs_the_new_system(rack, monkeypatch):
-    lock, copy_flake = rack.rack.rack.provisioning.flake / "flake.lock", locking._without_lock
+    lock, copy_flake = rack.rack.rack.provisioning.flake / "flake.lock", flake_locking._without_lock
     nodes = {"root": {"inputs": {"nixpkgs": "nixpkgs"}}, "nixpkgs": {"locked": {"rev": "abcdef012345"}}}
 
     def copy_with_newer_inputs(flake, target):  # the simulated nix fetches nothing
@@ -102,7 +102,7 @@ def test_renewed_lock_is_written_only_when_a_node_runs_the_new_system(rack, monk
         toyflake.save(target, newer)
         return reference
 
-    monkeypatch.setattr(locking, "_without_lock", copy_with_newer_inputs)
+    monkeypatch.setattr(flake_locking, "_without_lock", copy_with_newer_inputs)
     operator, order = Operator(rack), UpdateOrder(drain=False, settle=6, soak=1, renew_lock=True)
     rack.rack.fault("node02", "update-crash-loop")
     plan = operator.plan(order, "node02")
@@ -180,10 +180,10 @@ def test_unattended_update_builds_with_an_edit_until_the_inventory_needs_that_fi
 def test_installation_keeps_an_edit_and_stops_if_it_learns_something_for_that_file(rack, generated):
     edit(generated, "node04")
     confirmed = Path(Operator(rack).plan(ProvisionOrder(), "node04").order.flake.path)
-    assert source._newer_files("node04", load(rack.inventory), generated, confirmed) == {}
+    assert confirmed_source._newer_files("node04", load(rack.inventory), generated, confirmed) == {}
     change_serial_ports(rack)
     with pytest.raises(NodeFailedError, match="somebody has edited"):
-        source._newer_files("node04", load(rack.inventory), generated, confirmed)
+        confirmed_source._newer_files("node04", load(rack.inventory), generated, confirmed)
 
 
 def test_plan_and_result_name_the_copy_of_a_file_without_a_digest(rack, generated):
@@ -213,7 +213,7 @@ def test_read_only_plan_writes_nothing_and_still_follows_the_inventory(rack, gen
 def test_key_of_a_lock_is_the_one_that_earlier_versions_stored():
     site = SimpleNamespace(inventory=lambda: SimpleNamespace(flake="./f"))
     stored = b"('./f', LockedFlake(reference='path:/s', revision='', dirty=False, path='/s', directory=''))"
-    key = locking._key(LockedFlake("path:/s", path="/s", generated=True), site)
+    key = flake_locking._key(LockedFlake("path:/s", path="/s", generated=True), site)
     assert key == f"flake:{hashlib.sha256(stored).hexdigest()[:32]}"
 
 
@@ -300,7 +300,7 @@ def test_flake_without_a_copy_in_the_store_is_refused(tmp_path):
     with pytest.raises(OutputError, match="copy in the store"):
         parse_locked(json.dumps({"url": "git+file:///f?rev=a1", "revision": "a1", "locked": {"rev": "a1"}}).encode())
     with pytest.raises(FileNotFoundError, match="no copy"):  # a lock that an earlier version has stored
-        locking.copy_flake(LockedFlake("git+file:///f?rev=a1"), Path(), tmp_path / "copy", {})
+        flake_locking.copy_flake(LockedFlake("git+file:///f?rev=a1"), Path(), tmp_path / "copy", {})
 
 
 @pytest.fixture

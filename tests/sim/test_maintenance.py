@@ -14,9 +14,9 @@ from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodePlan, PowerOrder, RebootOrder, RecoverOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.operations.members import rolling
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.update import reboot_need, restart
+from plasmatui.operations.drain import rolling_steps
+from plasmatui.operations.reboot import reboot_need, rolling_reboot
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.remote.node_command import NodeCommand
 from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
@@ -114,10 +114,10 @@ def test_request_of_a_failed_command_reboots_nothing_unless_a_person_says_so(rac
     earlier_plan = operator.plan(order(if_needed=True), "node04")
     assert operator.run(order("exit 100"), "node04").state is FAILED
     if is_queued:
-        monkeypatch.setattr(restart, "_look", AsyncMock(return_value=earlier_plan.nodes[0]))
+        monkeypatch.setattr(rolling_reboot, "_look", AsyncMock(return_value=earlier_plan.nodes[0]))
     ran = rack.cli("reboot", "node04", "-y", "--if-needed", "--json")
     error = ran.json()["nodes"]["node04"]["error"]["id"]
-    assert (error, rebooted(rack)) == (restart.CANNOT_TELL if is_queued else "skipped", [])
+    assert (error, rebooted(rack)) == (rolling_reboot.CANNOT_TELL if is_queued else "skipped", [])
     assert 1 in failed_operations(rack)
     assert operator.run(order(), "node04").state is DONE
     assert (rebooted(rack), failed_operations(rack)) == (["node04"], [])
@@ -150,7 +150,7 @@ def test_answer_that_no_reboot_is_needed_hides_no_unfinished_work(rack, monkeypa
     operator = Operator(rack)
     with monkeypatch.context() as patch:
         if fails:
-            patch.setattr(restart, fails, AsyncMock(side_effect=NodeFailedError("timeout", "no answer")))
+            patch.setattr(rolling_reboot, fails, AsyncMock(side_effect=NodeFailedError("timeout", "no answer")))
         assert operator.run(order(command), "node04").state is FAILED
     if undrains:
         assert operator.run(UndrainOrder(), "node04").state is DONE
@@ -178,7 +178,7 @@ def test_node_is_asked_again_at_its_turn(rack):
 
 
 def test_node_is_asked_again_after_a_long_drain(rack, monkeypatch):
-    files, drain = system_of(rack, "node04").files, rolling.out_of_service
+    files, drain = system_of(rack, "node04").files, rolling_steps.out_of_service
     files.put("/run/reboot-required", b"")
 
     async def drain_slowly(*arguments):
@@ -186,7 +186,7 @@ def test_node_is_asked_again_after_a_long_drain(rack, monkeypatch):
         await asyncio.sleep(10)
         files.remove("/run/reboot-required")
 
-    monkeypatch.setattr(rolling, "out_of_service", drain_slowly)
+    monkeypatch.setattr(rolling_steps, "out_of_service", drain_slowly)
     record = Operator(rack).run(order(if_needed=True), "node04")
     assert (record.state, record.nodes[0].after, rebooted(rack)) == (DONE, "not rebooted", [])
     assert "cordoned" not in Operator(rack).states()["node04"].flags
@@ -194,13 +194,13 @@ def test_node_is_asked_again_after_a_long_drain(rack, monkeypatch):
 
 def test_node_that_the_plan_has_spared_is_rebooted_only_by_a_retry(rack, monkeypatch):
     system_of(rack, "node05").files.put("/run/reboot-required", b"")
-    read = restart._read
+    read = rolling_reboot._read
 
     async def read_after_an_upgrade(work):
         system_of(rack, "node04").files.put("/run/reboot-required", b"")
         return await read(work)
 
-    monkeypatch.setattr(restart, "_read", read_after_an_upgrade)
+    monkeypatch.setattr(rolling_reboot, "_read", read_after_an_upgrade)
     assert rack.cli("reboot", "node04,node05", "-y", "--soak=1", "--if-needed").code != 0
     assert rebooted(rack) == ["node05"]
     assert (rack.cli("ops", "retry", "1", "-y").code, rebooted(rack)) == (0, ["node04", "node05"])
@@ -226,8 +226,8 @@ async def test_only_a_plain_reboot_is_tried_without_an_optional_sudo(
     monkeypatch, error, is_optional, command, is_skipped
 ):
     host = Mock(check_sudo=AsyncMock(side_effect=CommandError(error, "no")), target=Mock(sudo_optional=is_optional))
-    monkeypatch.setattr(restart, "observe_system", AsyncMock(return_value=SystemFacts(0.0, SystemKind.OTHER)))
-    plan = await restart._look(order(command), NodePlan("n1"), Mock(hosts=lambda: Mock(system=lambda _: host)))
+    monkeypatch.setattr(rolling_reboot, "observe_system", AsyncMock(return_value=SystemFacts(0.0, SystemKind.OTHER)))
+    plan = await rolling_reboot._look(order(command), NodePlan("n1"), Mock(hosts=lambda: Mock(system=lambda _: host)))
     assert bool(plan.skipped) is is_skipped
 
 

@@ -8,8 +8,8 @@ import pytest
 from plasmatui.model.operation import DrainOrder
 from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState
-from plasmatui.operations.members import gate
-from plasmatui.operations.update import restart
+from plasmatui.operations.health_gate import gate
+from plasmatui.operations.reboot import rolling_reboot
 from tests.sim.test_maintenance import COUNT, DONE, FAILED, held, order, rack, rebooted, runs, started
 from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.updates import system_of
@@ -51,15 +51,15 @@ def test_combination(rack, monkeypatch, found, command, needed, ending):
             system_of(rack, NODE).units.fail(system_of(rack, NODE).units.define("app").name)
             return await gate.wait_healthy(*arguments)
 
-        monkeypatch.setattr(restart, "wait_healthy", break_unit_and_wait)
+        monkeypatch.setattr(rolling_reboot, "wait_healthy", break_unit_and_wait)
     if ending == "cancel" and not command:
-        wait_turn = restart.wait_turn
+        wait_turn = rolling_reboot.wait_turn
 
         async def cancel_and_wait(work, *arguments, **options):
             work.leave("cancelled")
             await wait_turn(work, *arguments, **options)
 
-        monkeypatch.setattr(restart, "wait_turn", cancel_and_wait)
+        monkeypatch.setattr(rolling_reboot, "wait_turn", cancel_and_wait)
 
     script = command and f"{COUNT}; sleep 30; exit {int(ending == 'failure')}"
     number = operator.start(order(script, if_needed=True, settle=20), NODE)

@@ -20,8 +20,8 @@ from plasmatui.model import wire
 from plasmatui.model.operation import BootOrder, PowerOrder, ProvisionOrder, RebootOrder, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import PowerAction
-from plasmatui.operations.runner.claims import is_touched
-from plasmatui.remote.opener import Opener
+from plasmatui.operations.runner.node_claims import is_touched
+from plasmatui.remote.connecting import Opener
 from plasmatui.sim.machine.machine import Machine
 from tests.support.mistakes import confirm, deploy_elsewhere, move_bmcs, swap
 from tests.support.operator import Operator

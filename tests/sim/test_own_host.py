@@ -7,7 +7,8 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.operation import PowerOrder, RebootOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule
-from plasmatui.operations.update import go_back, trial
+from plasmatui.operations.rollback import automatic_rollback
+from plasmatui.operations.update import trial_activation
 from plasmatui.paths.lock import boot_id
 from tests.support.mistakes import carry_out, power_orders
 from tests.support.operator import Operator
@@ -85,8 +86,8 @@ def test_it_is_updated_last_and_only_without_a_reboot(rack):
 
 def test_way_back_does_not_cut_its_power(rack, monkeypatch):
     """Its plan has no certain reboot, so only the check before each step protects it."""
-    monkeypatch.setattr(trial, "SILENCE", -30.0)
-    monkeypatch.setattr(go_back, "PATIENCE", 5.0)
+    monkeypatch.setattr(trial_activation, "SILENCE", -30.0)
+    monkeypatch.setattr(automatic_rollback, "PATIENCE", 5.0)
     release(rack, 3)
     operator = Operator(rack)
     number = operator.begin(operator.plan(UpdateOrder(settle=6, confirm=10), OWN))

@@ -19,10 +19,10 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.nix.extrafiles import initrd_host_key
-from plasmatui.operations.members import passphrase
+from plasmatui.nix.extra_files import initrd_host_key
+from plasmatui.operations.disk_unlock import passphrase
 from plasmatui.operations.power import boot_wait
-from plasmatui.operations.update import reboots
+from plasmatui.operations.update import trial_reboot
 from plasmatui.sim import toyflake
 from plasmatui.sim.machine import boot_text
 from plasmatui.sim.machine.steps import Step
@@ -146,7 +146,7 @@ def node(monkeypatch):
 @pytest.fixture
 def short_waits(monkeypatch):
     """Half an hour of polls would cost seconds of processor time."""
-    monkeypatch.setattr(reboots, "BACK_LIMIT", 120.0)
+    monkeypatch.setattr(trial_reboot, "BACK_LIMIT", 120.0)
     monkeypatch.setattr(boot_wait, "TIMEOUT", 60.0)
     monkeypatch.setattr(passphrase, "UNLOCK_GRACE", 40.0)
 

@@ -29,7 +29,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.retries import failed_nodes, plan_of_retry
 from plasmatui.model.starting import retry_request, start_request
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction
-from plasmatui.operations.install import following, unattended
+from plasmatui.operations.install import installer_progress, unattended
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import Offers, Phase
 from plasmatui.pxe.service.files import Images
@@ -150,9 +150,9 @@ def started(template: str = preseed(), *, cluster: bool = False, install: str = 
 def short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Simulated seconds cost processor time, too."""
     for module, name, seconds in (
-        (following, "STILL", 8),
-        (following, "DEAD", 16),
-        (following, "INTERVAL", 1),
+        (installer_progress, "STILL", 8),
+        (installer_progress, "DEAD", 16),
+        (installer_progress, "INTERVAL", 1),
         (unattended, "REPORT_WAIT", 5),
     ):
         monkeypatch.setattr(module, name, seconds)

@@ -10,7 +10,7 @@ import pytest
 
 from plasmatui.model.operation import OperationRecord, RecoverOrder
 from plasmatui.model.words import OperationState, Power, PowerAction, StepResult
-from plasmatui.operations.members.worked_on import WORKED
+from plasmatui.operations.recover.migration_risk import WORKED
 from plasmatui.sim.host.system import InstalledSystem
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site

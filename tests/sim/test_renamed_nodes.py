@@ -59,7 +59,7 @@ class Folder(QuickSite):
         self.inventory = self.top / "inventory.yaml"
         for name in ("HOME", *DIRECTORIES):
             self._patch.setenv(name, self.env[name])
-        self._patch.setattr("plasmatui.operations.runner.locking._lock", without_nix)
+        self._patch.setattr("plasmatui.operations.runner.flake_locking._lock", without_nix)
         self.write(nodes)
         generate_again(load(self.inventory))
         for number, name in enumerate(nodes, 1):

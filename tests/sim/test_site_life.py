@@ -11,7 +11,7 @@ from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.inventory.loader import load
 from plasmatui.model.checks import CHECKS
 from plasmatui.model.operation import ReplaceOrder
-from plasmatui.operations.kinds import ORDERS
+from plasmatui.operations.kind_registry import ORDERS
 from tests.sim.test_unattended import receive, wait
 from tests.support.new_site import NewSite
 from tests.support.operator import Operator

@@ -13,7 +13,7 @@ import pytest
 
 from plasmatui.client import connect
 from plasmatui.engine import remote_commands
-from plasmatui.engine.state.marks import MarkRequests
+from plasmatui.engine.state.notes_and_locks import MarkRequests
 from plasmatui.model import wire
 from plasmatui.paths import engine_paths
 from tests.support.quicksite import quick_site

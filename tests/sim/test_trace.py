@@ -14,7 +14,7 @@ from plasmatui.model.operation import PowerOrder, ReprovisionOrder
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.operations.install.disks import read_disks
 from plasmatui.operations.runner import facts
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.paths import engine_paths
 from plasmatui.remote.target import Role
 from plasmatui.sim.bmc.redfish import RedfishBmc

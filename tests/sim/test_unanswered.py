@@ -10,7 +10,7 @@ import pytest
 
 from plasmatui.model.operation import DrainOrder, ProvisionOrder, RebootOrder, RollbackOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.words import OperationState
-from plasmatui.nix import history
+from plasmatui.nix import system_history
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
 from tests.support.unanswered import Unanswered
@@ -65,7 +65,7 @@ def ending(site, prepare, unanswered, question):
     record = operator.wait(operator.begin(plan), "its end", lambda each: each.state.ended or each.nodes[0].question)
     assert record.state is OperationState.DONE, f"{question}: {told(record)}"
     (row,), system, seen = record.nodes, system_of(site, NODE), (list(unanswered.asked), unanswered.waiting is None)
-    marks = {file.data.decode() for _, file in system.files.walk(history.MARKS) if file.is_link}
+    marks = {file.data.decode() for _, file in system.files.walk(system_history.MARKS) if file.is_link}
     found = {
         "plan": (plan.nodes[0].consequences.reboots, plan.nodes[0].consequences.way_back),
         "result": re.sub(r"\d+", "N", f"{row.after}; {row.message}"),

@@ -234,9 +234,9 @@ def test_history_has_ended_faults_and_the_time_without_monitoring(site, monkeypa
 @pytest.mark.parametrize(
     ("place", "check"),
     [
-        ("health.HealthWatch._look_at", "service check"),
-        ("health.HealthWatch._look_at_groups", "cluster check"),
-        ("disks.DiskWatch._ask", "SMART check"),
+        ("service_monitor.HealthWatch._look_at", "service check"),
+        ("service_monitor.HealthWatch._look_at_groups", "cluster check"),
+        ("disk_monitor.DiskWatch._ask", "SMART check"),
     ],
 )
 def test_crashing_check_of_a_cluster_alerts_once(monkeypatch, place, check):

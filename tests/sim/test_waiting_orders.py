@@ -20,7 +20,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction, RebootRule
-from plasmatui.operations.members import recover
+from plasmatui.operations.recover import recover
 from tests.sim.test_recover import do
 from tests.support.mistakes import carry_out, close_window, confirm, power_orders, switch_off
 from tests.support.operator import Operator, step_of, told

@@ -11,9 +11,9 @@ from plasmatui.model.consequences import Change, Reboot, WayBack
 from plasmatui.model.operation import RebootOrder, RollbackOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.system import Mark
 from plasmatui.model.words import OperationState
-from plasmatui.nix import history
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.update import boot_entries, reboots
+from plasmatui.nix import system_history
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.update import boot_entries, trial_reboot
 from plasmatui.sim import toyflake
 from plasmatui.sim.host import ssh_session
 from plasmatui.sim.host.commands import nixos
@@ -76,7 +76,7 @@ def update(rack, node, **options):
 
 def marks(rack, node):
     files = system_of(rack, node).files
-    return [file.data.decode() for _, file in files.walk(history.MARKS) if file.is_link]
+    return [file.data.decode() for _, file in files.walk(system_history.MARKS) if file.is_link]
 
 
 def boots(rack, node):
@@ -226,7 +226,7 @@ def test_system_with_a_failed_unit_does_not_stay_without_its_trial_boot(rack, no
         return "its EFI variables are read-only"
 
     if obstacle == "refused":
-        monkeypatch.setattr(reboots, "reboot", refuse)
+        monkeypatch.setattr(trial_reboot, "reboot", refuse)
     else:
         monkeypatch.setattr(boot_entries, "_choose", cannot_choose)
     system = system_of(rack, node)

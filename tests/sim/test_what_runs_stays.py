@@ -9,7 +9,8 @@ import pytest
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import ProvisionOrder, UpdateOrder
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction
-from plasmatui.operations.update import go_back, trial
+from plasmatui.operations.rollback import automatic_rollback
+from plasmatui.operations.update import trial_activation
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import has_begun, release, system_of
@@ -39,8 +40,8 @@ def test_the_running_generation_stays_although_it_is_not_among_the_newest(rack):
 
 @pytest.mark.many
 def test_a_node_whose_services_answer_keeps_its_power_if_it_ignores_the_button(rack, monkeypatch):
-    monkeypatch.setattr(trial, "SILENCE", -30.0)
-    monkeypatch.setattr(go_back, "PATIENCE", 5.0)
+    monkeypatch.setattr(trial_activation, "SILENCE", -30.0)
+    monkeypatch.setattr(automatic_rollback, "PATIENCE", 5.0)
     orders = []
     monkeypatch.setattr(rack.rack.rack.machines[NODE], "order", orders.append)
     operator = Operator(rack)

@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from plasmatui.bmc.member import Clock
+from plasmatui.bmc.fleet_member import Clock
 from plasmatui.engine.devices import Devices
 from plasmatui.inventory import loader
 from plasmatui.model.words import BmcStatus, ConsoleStatus

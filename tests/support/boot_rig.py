@@ -6,8 +6,8 @@ import contextvars
 
 import pytest
 
-from plasmatui.nix import history
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.nix import system_history
+from plasmatui.operations.runner.node_work import NodeWork
 from tests.support.operator import Operator
 from tests.support.quicksite import quick_site
 from tests.support.updates import system_of
@@ -56,7 +56,7 @@ class BootRig:
     def new_marks(self):
         """The marks of all systems but the one that ran at first."""
         old_name = self.old.path.rpartition("/")[2]
-        files = self.system.files.walk(history.MARKS)
+        files = self.system.files.walk(system_history.MARKS)
         return [file.data.decode() for path, file in files if file.is_link and not path.endswith(old_name)]
 
     @property

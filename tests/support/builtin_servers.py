@@ -20,7 +20,7 @@ import pytest
 from plasmatui.base.cards import Card
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
-from plasmatui.operations.power.boot_check import bootable
+from plasmatui.operations.power.netboot_check import bootable
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import holders, lookout, supervisor, survey
 from plasmatui.pxe.builtin.leases import LEASES

@@ -26,8 +26,8 @@ from typing import Any, Never
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.engine.health.health import HealthWatch
-from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.engine.health.service_monitor import HealthWatch
+from plasmatui.engine.health.system_monitor import SystemLooks
 from plasmatui.model.operation import (
     BackupOrder,
     BootOrder,
@@ -39,8 +39,8 @@ from plasmatui.model.operation import (
     StepRecord,
 )
 from plasmatui.model.words import OperationState, PowerAction, StepResult
-from plasmatui.operations.kinds import kind_of, order_of, word_of
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.kind_registry import kind_of, order_of, word_of
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.sim import toyflake
 from plasmatui.sim.rack import Rack, RackOptions
 from plasmatui.watch.console import reader

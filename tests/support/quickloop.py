@@ -26,8 +26,8 @@ import pytest
 from plasmatui.bmc.consoles import ConsoleKeeper
 from plasmatui.bmc.fleet import Fleet
 from plasmatui.bmc.ipmi import decoders
-from plasmatui.engine.boots import boots
-from plasmatui.engine.process.standstill import Standstills
+from plasmatui.engine.boots import boot_tracker
+from plasmatui.engine.process.suspension import Standstills
 from plasmatui.journal.sqlite import SqliteJournal
 
 T = TypeVar("T")
@@ -182,7 +182,7 @@ def simulate_time(patch: pytest.MonkeyPatch) -> None:
         patch.setattr(SqliteJournal, name, _awaited_really(getattr(SqliteJournal, name)))
     patch.setattr(SqliteJournal, "late", "")
     patch.setattr(subprocess, "time", _REAL_TIME)  # its polling for a program's end would let minutes pass
-    patch.setattr(boots, "SHARE", 1)  # it would pause for a multiple of the real time that its work took
+    patch.setattr(boot_tracker, "SHARE", 1)  # it would pause for a multiple of the real time that its work took
     patch.setattr(Standstills, "_look", lambda _: None)  # it compares real clocks, on which a busy host is slow
 
 

@@ -42,9 +42,9 @@ from plasmatui.model.node import BmcState, ConsoleState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
 from plasmatui.model.power_report import PowerReport, RestorePolicy
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction
-from plasmatui.nix import evaluation, job, programs, turns
+from plasmatui.nix import evaluation, evaluation_queue, job, programs
 from plasmatui.operations.install import flake, nix_calls, system_copy
-from plasmatui.operations.update import packages
+from plasmatui.operations.update import package_diff
 from plasmatui.paths import engine_paths
 from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.bmc.ipmi_chassis import chassis_status
@@ -359,7 +359,7 @@ class Programs:
         patch.setattr(sim_nix, "ssh_options", lambda: shlex.split(_ENVIRONMENT.get().get("NIX_SSHOPTS", "")))
         front = sshclient.front_arguments
         patch.setattr(sshclient, "front_arguments", lambda: front(_ENVIRONMENT.get({}).get("PATH")))
-        for module in (evaluation, flake, nix_calls, packages, programs, system_copy):
+        for module in (evaluation, flake, nix_calls, package_diff, programs, system_copy):
             patch.setattr(module, "run_local", self._run_local)
         patch.setattr(job, "start", self._start)
         patch.setattr(job, "is_alive", lambda process: process.pid in self._running)
@@ -537,7 +537,7 @@ class Engines:
             journal._wake.notify()
         writer.join()  # or the write that it is in would end when the next engine has read the file
         self.life.end()
-        turns._of_loop.clear()  # the queue of evaluations dies with its process
+        evaluation_queue._of_loop.clear()  # the queue of evaluations dies with its process
         sockets._of_loop.clear()  # and so do the IPMI sockets, which nothing reads any more
         if self._bmcs is not None:
             self._bmcs.hang_up()

@@ -7,7 +7,7 @@ A first line `@ NAME` takes all other commands from that recording. The root is 
 import re
 from pathlib import Path
 
-from plasmatui.nix import mirrors
+from plasmatui.nix import raid_status
 from plasmatui.storage import lvm, zfs
 
 FOLDER = Path(__file__).parents[1] / "data" / "storage"
@@ -43,7 +43,7 @@ def play(machine, name, *replacements):
     datasets = (line.split("\t") for line in output("zfs list").splitlines())
     machine.outputs |= {
         zfs.SPACE_ARGV[-1]: "".join("\t".join(columns[:3]) + "\n" for columns in datasets),
-        mirrors.MD_ARGV[-1]: "",
-        mirrors.LINKS_ARGV[-1]: output("find "),
+        raid_status.MD_ARGV[-1]: "",
+        raid_status.LINKS_ARGV[-1]: output("find "),
         lvm.STATUS_ARGV[-1]: output("dmsetup status"),
     }

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.step import StepRecord
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
-from plasmatui.operations.runner.history import History
+from plasmatui.operations.runner.errors import NodeFailedError, NotNeededError
 from plasmatui.operations.runner.rollout import OneAtATime
+from plasmatui.operations.runner.step_history import History
 from tests.support.states import node
 
 

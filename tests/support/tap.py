@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.access import Gatekeeper, Standing
 from plasmatui.engine.server.requests import RequestHandler
 from plasmatui.model import wire

@@ -8,11 +8,11 @@ from unittest.mock import Mock
 
 from plasmatui.base import process
 from plasmatui.checks import filesystems
-from plasmatui.engine.health.hardware import HardwareWatch
-from plasmatui.engine.health.machines import Machines
-from plasmatui.engine.health.system_looks import SystemLooks
-from plasmatui.engine.process.last_hook import LastHook
-from plasmatui.engine.process.notifier import Notifier
+from plasmatui.engine.alerts.failed_start import LastHook
+from plasmatui.engine.alerts.notifier import Notifier
+from plasmatui.engine.health.hardware_monitor import HardwareWatch
+from plasmatui.engine.health.machine_monitor import Machines
+from plasmatui.engine.health.system_monitor import SystemLooks
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.loader import load
 from plasmatui.journal.memory import Memory
@@ -22,10 +22,10 @@ from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import BmcChanged, LifecycleChanged, PowerSeen
 from plasmatui.model.node import BmcState
 from plasmatui.model.words import BmcStatus, Lifecycle, Power
-from plasmatui.nix import mirrors
-from plasmatui.remote import apart
+from plasmatui.nix import raid_status
+from plasmatui.remote import isolated_queries
+from plasmatui.remote.connecting import CONNECT_LIMIT
 from plasmatui.remote.facts import FACTS_ARGV
-from plasmatui.remote.opener import CONNECT_LIMIT
 from plasmatui.remote.units import units_argv
 from plasmatui.storage import presence, zfs
 from tests.unit.remote.test_facts import nixos_output
@@ -109,7 +109,7 @@ class Machine:
             return "".join(f"{self.spaces[path]}\n" for path in argv if path.startswith("/"))
         if "df" in argv:
             return f"1000 {0 if argv[-1] in self.full else 500} 100 50\n"
-        if argv == mirrors.MD_ARGV:
+        if argv == raid_status.MD_ARGV:
             members = " ".join(f"{each}[0]{'(F)' if each in self.failed_disks else ''}" for each in MEMBERS)
             return f"md1 : active raid6 {members}\n      9 blocks [4/{4 - len(self.failed_disks)}] [UUUU]\n"
         known = {
@@ -147,7 +147,7 @@ class Watched:
         self.tasks = []
         self.edit()
         monkeypatch.setattr(process, "failure_of", self._hook)
-        monkeypatch.setattr(apart, "run_batch", one_by_one)
+        monkeypatch.setattr(isolated_queries, "run_batch", one_by_one)
 
     def edit(self, ignored="", settings="hooks: {notify: [mail]}"):
         nodes = "".join(

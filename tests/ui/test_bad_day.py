@@ -17,7 +17,7 @@ from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, 
 from plasmatui.report.conditions import Condition, Work, condition_of, legend
 from plasmatui.report.glyphs import PLAIN, Glyphs
 from plasmatui.report.node import row
-from plasmatui.report.standing import standing
+from plasmatui.report.node_summary import standing
 from plasmatui.ui.nodes.next_steps import next_steps
 from tests.ui.fake import NOW
 from tests.ui.test_cockpit import BOOTING

@@ -30,7 +30,7 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
 from plasmatui.report.conditions import Condition, Work, condition_of, sign_of
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.standing import standing
+from plasmatui.report.node_summary import standing
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.screens.bars import quorum_parts
 from plasmatui.ui.state.keeping import Kept, write

@@ -38,9 +38,9 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.system import Disk
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.report.brief import brief_lines
-from plasmatui.report.decision import decision_lines
 from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.plan_details import decision_lines
+from plasmatui.report.plan_summary import brief_lines
 from plasmatui.workloads.programs import Programs
 from tests.ui.fake import NOW
 from tests.ui.test_cockpit import fleet

@@ -26,9 +26,9 @@ from plasmatui.model.operation import (
 from plasmatui.model.words import ConsoleStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.paths import state_root
+from plasmatui.report.node_summary import last_event
 from plasmatui.report.operation import by_reason
-from plasmatui.report.standing import last_event
-from plasmatui.report.usual import slow
+from plasmatui.report.overdue import slow
 from plasmatui.ui.dialogs.order import ANSWERED
 from plasmatui.ui.dialogs.running import ChangedDialog
 from tests.ui.fake import NOW, FakeWorld

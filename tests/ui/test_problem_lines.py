@@ -17,12 +17,12 @@ from plasmatui.model.repairs import ACTIONS
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState
-from plasmatui.report.advice import step_text
+from plasmatui.report.alert_message import Subject, problem_lines
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import plain
-from plasmatui.report.message import Subject, problem_lines
+from plasmatui.report.next_step_text import step_text
+from plasmatui.report.node_summary import standing
 from plasmatui.report.problems import problems
-from plasmatui.report.standing import standing
 from plasmatui.ui.dialogs.running import RetryDialog
 from plasmatui.ui.lines import wrapped
 from plasmatui.ui.nodes.problem_rows import problem_rows

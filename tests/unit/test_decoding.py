@@ -20,10 +20,10 @@ for name in sys.argv[1:]:
 """
 
 DECODED_IN_THREADS = """
-    backups.manifest.Head backups.manifest.NodeManifest backups.manifest.Part engine.process.last_hook._Hook
+    backups.manifest.Head backups.manifest.NodeManifest backups.manifest.Part engine.alerts.failed_start._Hook
     flake.records.Record journal.sqlite.Event knowledge.LogFormat knowledge.suspicion.Kind model.catalogue.Section
-    nix.failrules.Rule nix.job.Card nix.job.Ending nix.lockfile._Lock nix.lockfile._Metadata
-    operations.update.known_marks.KnownMarks paths.lock.Holder paths.symlinks.Linked pxe.builtin.lost_cards._Card
+    nix.failure_rules.Rule nix.job.Card nix.job.Ending nix.lockfile._Lock nix.lockfile._Metadata
+    operations.update.generation_marks.KnownMarks paths.lock.Holder paths.symlinks.Linked pxe.builtin.lost_cards._Card
     pxe.builtin.observed.Sighting pxe.builtin.status.Status pxe.images.store.BuildRecord pxe.images.store.Manifest
     pxe.installers.arrivals.Arrival pxe.installers.offers.Offer pxe.service.once._File trace.files.Exchange
     watch.console.rulebook._Written

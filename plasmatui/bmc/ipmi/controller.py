@@ -12,9 +12,8 @@ from collections.abc import AsyncIterator, Callable
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console
+from plasmatui.bmc.ipmi.handshake import Logon
 from plasmatui.bmc.ipmi.keepalive import KeepAlive
-from plasmatui.bmc.ipmi.leftover import Leftover
-from plasmatui.bmc.ipmi.logon import Logon
 from plasmatui.bmc.ipmi.requests import PORT, IpmiRequests
 from plasmatui.bmc.ipmi.rmcp import (
     APP,
@@ -25,6 +24,7 @@ from plasmatui.bmc.ipmi.rmcp import (
 from plasmatui.bmc.ipmi.session import DEVICE_ID, Session, log_on
 from plasmatui.bmc.ipmi.sockets import Sockaddr
 from plasmatui.bmc.ipmi.sol import SolConsole
+from plasmatui.bmc.ipmi.stale_session import Leftover
 from plasmatui.model.quirks import OPEN_SESSION_LEVEL
 from plasmatui.trace import traced
 from plasmatui.trace.recording import Record

@@ -27,7 +27,7 @@ from plasmatui.bmc.ipmi.rmcp import (
     code_text,
 )
 from plasmatui.bmc.ipmi.session import SESSION_INFO
-from plasmatui.bmc.powering import off_and_on
+from plasmatui.bmc.power_cycle import off_and_on
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from plasmatui.bmc.ipmi import packets
-from plasmatui.bmc.ipmi.logon import Logon
+from plasmatui.bmc.ipmi.handshake import Logon
 from plasmatui.bmc.ipmi.packets import Answer
 from plasmatui.bmc.ipmi.rmcp import APP, BUSY, CHASSIS, INVALID_COMMAND, USER, LogonError, Reply, SessionLostError
 from plasmatui.bmc.ipmi.sockets import Sockaddr, channels

@@ -6,9 +6,9 @@ import re
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError, PasswordChangeError
-from plasmatui.bmc.redfish import parse, walk
-from plasmatui.bmc.redfish.changes import patch
+from plasmatui.bmc.redfish import parse, resources
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
+from plasmatui.bmc.redfish.patching import patch
 from plasmatui.model.quirks import DELL_FIRST_LOGIN
 
 _ACCOUNT: Final = re.compile(r"/redfish/v1/AccountService/Accounts/[\w-]+")
@@ -45,7 +45,7 @@ async def own_account(http: RedfishHttp, user: str) -> str:
         if named is None or not error.has("PasswordChangeRequired"):
             raise
         return named[0]
-    for path, account in await walk.whole_members(http, parse.link(service, "Accounts")):
+    for path, account in await resources.whole_members(http, parse.link(service, "Accounts")):
         if account.get("UserName") == user:
             return path
     raise BmcError(

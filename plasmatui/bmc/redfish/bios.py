@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.redfish import parse, walk
-from plasmatui.bmc.redfish.changes import patch
+from plasmatui.bmc.redfish import parse, resources
 from plasmatui.bmc.redfish.http import Answer, RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.parse import Json
+from plasmatui.bmc.redfish.patching import patch
 from plasmatui.bmc.redfish.tasks import TASK_LIMIT
 from plasmatui.model.bios import SECURE_BOOT, Bios
 from plasmatui.model.quirks import DELL_JOB_EXISTS
@@ -29,20 +29,20 @@ async def read(http: RedfishHttp, system: parse.System, *, versions: bool) -> Bi
     """Return what the BMC has. `versions`: also the firmware inventory, which may take a hundred requests."""
     body = (await http.get(system.path)).body
     path = parse.link(body, "Bios")
-    bios = await walk.resource(http, path)
+    bios = await resources.resource(http, path)
     if path and not bios:
         http.unread.setdefault(path, f"GET {clean_line(path, 120)}: the BMC lists it, but does not return it")
     settings = _settings(bios)
-    later = _settings(await walk.resource(http, _settings_path(bios) or _unlinked(path)))
+    later = _settings(await resources.resource(http, _settings_path(bios) or _unlinked(path)))
     http.unread.pop(_unlinked(path), None)
-    secure = await walk.resource(http, parse.link(body, "SecureBoot"))
+    secure = await resources.resource(http, parse.link(body, "SecureBoot"))
     enable = secure.get("SecureBootEnable")
     if SECURE_BOOT not in settings and isinstance(enable, bool):
         settings[SECURE_BOOT] = parse.text(secure, "SecureBootCurrentBoot") or _STATES[enable]
         later[SECURE_BOOT] = _STATES[enable]
     found = {"BIOS": parse.text(body, "BiosVersion")}
     for path in system.managers[:1]:
-        found["BMC"] = parse.text(await walk.resource(http, path), "FirmwareVersion")
+        found["BMC"] = parse.text(await resources.resource(http, path), "FirmwareVersion")
     found = (await _versions(http) if versions else {}) | {name: text for name, text in found.items() if text}
     return Bios(
         model=f"{system.maker} {system.model}".strip(),
@@ -76,15 +76,15 @@ def _settings(body: Json) -> dict[str, str]:
 
 
 async def _cores(http: RedfishHttp, system: Json) -> float:
-    members = await walk.whole_members(http, parse.link(system, "Processors"), 32)
+    members = await resources.whole_members(http, parse.link(system, "Processors"), 32)
     cpus = (body for _, body in members if parse.text(body, "ProcessorType") in ("", "CPU"))
     return sum(parse.number(body, "TotalCores") or 0 for body in cpus)
 
 
 async def _versions(http: RedfishHttp) -> dict[str, str]:
-    service = await walk.resource(http, parse.link(http.root, "UpdateService") or "/redfish/v1/UpdateService")
+    service = await resources.resource(http, parse.link(http.root, "UpdateService") or "/redfish/v1/UpdateService")
     found: dict[str, str] = {}
-    for _, body in await walk.whole_members(http, parse.link(service, "FirmwareInventory")):
+    for _, body in await resources.whole_members(http, parse.link(service, "FirmwareInventory")):
         id_, version = parse.text(body, "Id", limit=160), parse.text(body, "Version")
         if version and not _NOT_RUNNING.match(id_):
             name = parse.text(body, "Name") if id_.isdigit() or not id_ else _VARYING.sub("", id_)
@@ -149,7 +149,7 @@ async def _change_by_job(
     except RefusedError as error:
         if not error.has(DELL_JOB_EXISTS):
             raise
-        pending = parse.part(await walk.resource(http, settings), "Attributes")
+        pending = parse.part(await resources.resource(http, settings), "Attributes")
         if not parse.part(request, "Attributes").items() <= pending.items():
             cure = "boot the machine, or delete the job in the iDRAC's job queue"
             raise BmcError("rejected", f"{http.where}: a job with other BIOS settings is scheduled; {cure}") from error
@@ -167,7 +167,7 @@ async def _create_job(http: RedfishHttp, system: parse.System, settings: str) ->
             if error.id != "unsupported":
                 raise BmcError("rejected", f"{error.message}; {unapplied}") from error
         else:
-            job = await walk.resource(http, parse.local(answer.header("location")))
+            job = await resources.resource(http, parse.local(answer.header("location")))
             if parse.text(job, "JobState") != "Failed":
                 return
             raise BmcError("rejected", f"{http.where}: its job failed: {parse.text(job, 'Message')}; {unapplied}")

@@ -13,14 +13,14 @@ from functools import partial
 from typing import Final, TypeVar
 
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller, OnFlags
-from plasmatui.bmc.powering import off_and_on
+from plasmatui.bmc.power_cycle import off_and_on
 from plasmatui.bmc.redfish import bios as bioses
 from plasmatui.bmc.redfish import boot as boots
-from plasmatui.bmc.redfish import dell, logs, media, parse, power_report, walk
+from plasmatui.bmc.redfish import dell, logs, media, parse, power_report, resources
 from plasmatui.bmc.redfish import readings as read
 from plasmatui.bmc.redfish.accounts import change_password
-from plasmatui.bmc.redfish.changes import patch
 from plasmatui.bmc.redfish.http import SYSTEMS, Answer, RedfishHttp, RefusedError, Tunnel
+from plasmatui.bmc.redfish.patching import patch
 from plasmatui.bmc.redfish.sessions import Sessions
 from plasmatui.bmc.redfish.tasks import task_done
 from plasmatui.bmc.redfish.tls import TlsContexts
@@ -138,7 +138,7 @@ class RedfishController:
     async def _reset_types(self, system: parse.System) -> tuple[str, ...]:
         if system.reset_types or not system.action_info:
             return system.reset_types
-        allowed = parse.allowed_resets(await walk.resource(self._http, system.action_info))
+        allowed = parse.allowed_resets(await resources.resource(self._http, system.action_info))
         # Cached with the system: an ActionInfo does not change while the BMC runs.
         if self._known is system:
             self._known = replace(system, reset_types=allowed, action_info="")
@@ -289,11 +289,11 @@ class RedfishController:
     async def restart(self) -> None:
         async def work() -> None:
             system = await self._managed_system()
-            for path in system.managers[: walk.CHASSIS_LIMIT]:
-                actions = parse.part(await walk.resource(self._http, path), "Actions", "#Manager.Reset")
+            for path in system.managers[: resources.CHASSIS_LIMIT]:
+                actions = parse.part(await resources.resource(self._http, path), "Actions", "#Manager.Reset")
                 if target := parse.text(actions, "target", limit=300):
                     allowed = parse.strings(actions, "ResetType@Redfish.AllowableValues") or parse.allowed_resets(
-                        await walk.resource(self._http, parse.local(actions.get("@Redfish.ActionInfo")))
+                        await resources.resource(self._http, parse.local(actions.get("@Redfish.ActionInfo")))
                     )
                     # Old versions of OpenBMC list no types, and accept only this one.
                     kinds = ("ForceRestart", "GracefulRestart") if allowed else ("GracefulRestart",)

@@ -11,7 +11,7 @@ from typing import Final
 from xml.sax.saxutils import quoteattr
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.redfish import parse, walk
+from plasmatui.bmc.redfish import parse, resources
 from plasmatui.bmc.redfish.http import RedfishHttp
 from plasmatui.bmc.redfish.tasks import task_done
 
@@ -50,8 +50,8 @@ async def find_idrac(http: RedfishHttp, system: parse.System) -> Idrac | None:
     """Return the manager of a Dell server if it needs Dell's own call, and offers it."""
     if not is_dell(system):
         return None
-    for path in system.managers[: walk.CHASSIS_LIMIT]:
-        manager = await walk.resource(http, path)
+    for path in system.managers[: resources.CHASSIS_LIMIT]:
+        manager = await resources.resource(http, path)
         actions = parse.part(manager, "Actions", "Oem")
         targets = [parse.local(parse.part(actions, name).get("target")) for name in actions if name.endswith(_IMPORT)]
         if any(targets) and parse.text(manager, "FirmwareVersion").partition(".")[0] not in _STANDARD_FIRMWARE:

@@ -9,7 +9,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.http import RedfishHttp
 from plasmatui.bmc.redfish.parse import Json
-from plasmatui.bmc.redfish.walk import CHASSIS_LIMIT, broken, resource, whole_members
+from plasmatui.bmc.redfish.resources import CHASSIS_LIMIT, broken, resource, whole_members
 from plasmatui.model.bmc import SelEntry
 
 PAGE_LIMIT: Final = 200

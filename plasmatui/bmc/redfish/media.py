@@ -13,10 +13,10 @@ from collections.abc import Collection
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError, NoDriveError
-from plasmatui.bmc.redfish import parse, walk
-from plasmatui.bmc.redfish.changes import patch
+from plasmatui.bmc.redfish import parse, resources
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.parse import Json
+from plasmatui.bmc.redfish.patching import patch
 from plasmatui.bmc.redfish.tasks import task_done
 
 _DISCS: Final = frozenset({"CD", "DVD"})
@@ -119,11 +119,11 @@ def _is_attached(drive: Json) -> bool:
 
 async def _drives(http: RedfishHttp, system: parse.System) -> list[tuple[str, Json]]:
     """Return the system's virtual CD drives, or else those of its managers."""
-    for owner in (system.path, *system.managers[: walk.CHASSIS_LIMIT]):
-        collection = parse.link(await walk.resource(http, owner), "VirtualMedia")
+    for owner in (system.path, *system.managers[: resources.CHASSIS_LIMIT]):
+        collection = parse.link(await resources.resource(http, owner), "VirtualMedia")
         found = [
             (path, drive)
-            for path, drive in await walk.whole_members(http, collection, 16)
+            for path, drive in await resources.whole_members(http, collection, 16)
             if _DISCS & set(parse.strings(drive, "MediaTypes")) or not parse.strings(drive, "MediaTypes")
         ]
         if found:
@@ -149,7 +149,7 @@ async def _replace(http: RedfishHttp, path: str, drive: Json, url: str) -> None:
             await _insert(http, path, drive, url)
             return
         except RefusedError as error:
-            if not walk.broken(error) or attempt == _TRIES - 1:
+            if not resources.broken(error) or attempt == _TRIES - 1:
                 raise
         await asyncio.sleep(_EJECT_PAUSE)
 

@@ -10,7 +10,7 @@ from plasmatui.bmc.power_events import SENSOR_SPECIFIC, TEMPERATURE, THRESHOLD, 
 from plasmatui.bmc.redfish import ipmi_events, logs, parse, readings
 from plasmatui.bmc.redfish.http import RedfishHttp
 from plasmatui.bmc.redfish.parse import Json
-from plasmatui.bmc.redfish.walk import resource
+from plasmatui.bmc.redfish.resources import resource
 from plasmatui.model.bmc import SelEntry
 from plasmatui.model.power_report import PowerEvent, PowerRecord, PowerReport, RestorePolicy
 from plasmatui.text import clean_line

@@ -11,8 +11,8 @@ from plasmatui.bmc.readings import told_apart, unreadable
 from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.http import SYSTEMS, RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.parse import Json
+from plasmatui.bmc.redfish.resources import CHASSIS_LIMIT, members, resource, whole_members
 from plasmatui.bmc.redfish.storage import storage
-from plasmatui.bmc.redfish.walk import CHASSIS_LIMIT, members, resource, whole_members
 from plasmatui.model.bmc import SUMMARY, FruField, SensorReading
 from plasmatui.text import clean_line
 

@@ -12,12 +12,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.member import REFUSED
+from plasmatui.bmc.fleet_member import REFUSED
 from plasmatui.bmc.readings import unreadable
 from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.http import RedfishHttp
 from plasmatui.bmc.redfish.parse import Json
-from plasmatui.bmc.redfish.walk import MEMBER_LIMIT, resource, whole_members
+from plasmatui.bmc.redfish.resources import MEMBER_LIMIT, resource, whole_members
 from plasmatui.model.bmc import STORAGE, SensorReading
 
 CONTROLLERS_LIMIT: Final = 32

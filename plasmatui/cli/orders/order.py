@@ -26,7 +26,7 @@ from plasmatui.model.operation import OperationRecord, Order, Plan, RollbackOrde
 from plasmatui.model.starting import start_request, taken_back
 from plasmatui.model.words import OperationState, Role
 from plasmatui.report.next_steps import Situation
-from plasmatui.report.plan import refusal
+from plasmatui.report.plan_steps import refusal
 
 if TYPE_CHECKING:
     from plasmatui.client import EngineClient

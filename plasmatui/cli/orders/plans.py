@@ -23,11 +23,11 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.system import Disk
-from plasmatui.report import plan as report
-from plasmatui.report.brief import brief_lines, warning_rows
-from plasmatui.report.decision import detail_lines, further_lines, labelled
+from plasmatui.report import plan_steps as report
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.plan_details import detail_lines, further_lines, labelled
+from plasmatui.report.plan_summary import brief_lines, warning_rows
 
 SCREEN = 40
 """Lines up to which a plan is printed whole."""

@@ -26,7 +26,7 @@ from plasmatui.report.failure_cause import is_advised_by_diagnosis
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.next_steps import Situation
-from plasmatui.report.plan import pace_text
+from plasmatui.report.plan_steps import pace_text
 
 SKIPPED = "skipped"
 """Error of a node that the plan left out for a reason without an id."""

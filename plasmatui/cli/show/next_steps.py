@@ -10,11 +10,11 @@ from plasmatui.cli.output import clean, note
 from plasmatui.cli.sets import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Finding
-from plasmatui.report.advice import command_of, step_json, step_text
 from plasmatui.report.failure_cause import aftermaths
 from plasmatui.report.fault_text import below_fault, fault_text, with_evidence
 from plasmatui.report.faults import faults_to_show
-from plasmatui.report.majority import QUORUM_LOST, site_problems
+from plasmatui.report.lost_majority import QUORUM_LOST, site_problems
+from plasmatui.report.next_step_text import command_of, step_json, step_text
 from plasmatui.report.next_steps import Situation
 from plasmatui.report.problems import Problem, Source
 

@@ -25,7 +25,7 @@ from plasmatui.model import wire
 from plasmatui.model.exchange import Exchange
 from plasmatui.model.operation import OperationRecord, OperationSummary
 from plasmatui.model.rows import brief
-from plasmatui.report import pending
+from plasmatui.report import pending_plan
 
 PAGE = 500
 WHOLE_PAGE = 5
@@ -75,7 +75,12 @@ async def _list(settings: Settings, limit: int, as_json: bool) -> int:
         print_json({"operations": [operation_json(record) for record in own], **({"others": there} if there else {})})
         return DONE
     for plan in reply.pending:
-        note(clean(f"The plan of {plan.by}, {pending.title(plan)}, {pending.state(plan, time.time())} (see the TUI)"))
+        note(
+            clean(
+                f"The plan of {plan.by}, {pending_plan.title(plan)}, "
+                f"{pending_plan.state(plan, time.time())} (see the TUI)"
+            )
+        )
     if not own and not others:
         note("no operations yet")
         return DONE

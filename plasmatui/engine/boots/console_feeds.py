@@ -9,7 +9,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Protocol
 
-from plasmatui.engine.boots.boots import BootWatch
+from plasmatui.engine.boots.boot_tracker import BootWatch
 from plasmatui.model.life_signs import SOFT_LOCK_UP
 from plasmatui.watch.console.screen import SerialScreen, single_lines
 from plasmatui.watch.lines.store import LineStore
@@ -29,7 +29,7 @@ RECALLED_ONE = 64 << 10
 
 COLLECT = 0.1
 """Seconds for which the bytes of busy consoles are collected: many lines at once cost a fraction. It is less than the
-time for which signals are held (`ordering.HOLD`), so that they still take their place among those of logs."""
+time for which signals are held (`signal_ordering.HOLD`), so that they still take their place among those of logs."""
 
 SILENT = 5.0
 """Seconds of silence after which a console's last line is taken as its last words."""

@@ -12,8 +12,8 @@ from collections.abc import Callable, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from plasmatui.engine.boots.boots import BootWatch
-from plasmatui.engine.boots.probes import Probes
+from plasmatui.engine.boots.boot_tracker import BootWatch
+from plasmatui.engine.boots.own_requests import Probes
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.journal.records import UNREADABLE
 from plasmatui.model.boot import Signal, SourceState

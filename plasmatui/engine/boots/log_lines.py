@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.interfaces import ProblemError
 from plasmatui.model.boot import LogFilter, LogLine
 from plasmatui.watch.lines.filter import LineFilter, PatternError, TextMatch, pattern
 from plasmatui.watch.lines.store import StoredLine

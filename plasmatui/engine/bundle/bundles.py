@@ -20,7 +20,7 @@ import yaml
 
 from plasmatui.engine.bundle.public_fields import public_json
 from plasmatui.engine.bundle.redact import Redactor
-from plasmatui.engine.trace.masked import masked
+from plasmatui.engine.trace.masking import masked
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
 from plasmatui.model.exchange import Exchange

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from plasmatui.engine.bundle.bundles import BundleContent
 from plasmatui.engine.bundle.stacks import stack_traces
-from plasmatui.engine.trace.keeper import TraceKeeper
-from plasmatui.engine.trace.masked import exchange_of
+from plasmatui.engine.trace.masking import exchange_of
+from plasmatui.engine.trace.recent_exchanges import TraceKeeper
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.exchange import Exchange

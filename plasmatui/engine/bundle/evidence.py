@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from plasmatui import units
-from plasmatui.engine.boots.watch import WatchHub
+from plasmatui.engine.boots.boot_watch import WatchHub
 from plasmatui.engine.bundle.bundles import BundleConsole, BundleContent, BundleLog, BundlePrint
 from plasmatui.engine.bundle.diagnostics import Query, with_diagnostics
-from plasmatui.engine.bundle.own_output import (
+from plasmatui.engine.bundle.user_output import (
     own_steps,
     remember_typed,
     without_arguments,
@@ -25,7 +25,7 @@ from plasmatui.engine.bundle.own_output import (
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.operations.step_logs import OperationLogs
 from plasmatui.engine.state.store import Store
-from plasmatui.engine.trace.keeper import TraceKeeper
+from plasmatui.engine.trace.recent_exchanges import TraceKeeper
 from plasmatui.journal.journal import Journal
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine

@@ -12,7 +12,7 @@ import msgspec
 
 from plasmatui.engine.consoles.recorder import Recorder
 from plasmatui.engine.consoles.recording import SegmentFiles
-from plasmatui.engine.ports import ClientId, ConsoleSink, Keeper, ProblemError
+from plasmatui.engine.interfaces import ClientId, ConsoleSink, Keeper, ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
 from plasmatui.model.event import ConsoleChanged

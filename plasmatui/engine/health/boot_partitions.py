@@ -12,7 +12,7 @@ from plasmatui.checks.filesystems import FILE_SYSTEMS
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.health import FILE_SYSTEM_FAILED, STORAGE_MISSING, STORAGE_NOT_MOUNTED
 from plasmatui.model.parts import ArrayRole, PartFault, Reading
-from plasmatui.nix.mirrors import DiskNames
+from plasmatui.nix.raid_status import DiskNames
 from plasmatui.storage.fstab import FstabEntry
 from plasmatui.storage.presence import Presence
 from plasmatui.text import clean_line

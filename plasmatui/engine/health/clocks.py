@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from plasmatui.engine.health.facts import CLOCK_SKEW, SKEW, skew_findings
-from plasmatui.engine.health.raised import Raised
+from plasmatui.engine.health.raised_findings import Raised
+from plasmatui.engine.health.service_states import CLOCK_SKEW, SKEW, skew_findings
 from plasmatui.engine.state.store import Store
 
 DATE_ARGV: Final = ("date", "+%s")

@@ -9,8 +9,8 @@ from typing import Final
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.health import UNIT_FAILED, UNIT_WARNING
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+from plasmatui.remote.restart_rate import Pace
 from plasmatui.remote.unit_endings import LOOP_RESTARTS, STABLE, Endings, restarts_between
-from plasmatui.remote.unit_pace import Pace
 from plasmatui.remote.units import Units, is_ignored
 
 UNITS: Final = "units"

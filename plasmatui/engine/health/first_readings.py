@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterable
 from typing import Final
 
-from plasmatui.engine.health.probes import SMALL_SITE
+from plasmatui.engine.health.change_probes import SMALL_SITE
 from plasmatui.engine.state.store import Store
 from plasmatui.model.words import Power
 

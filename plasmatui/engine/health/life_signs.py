@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from plasmatui.engine.health.expected import disrupts_machine
+from plasmatui.engine.health.expected_state import disrupts_machine
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.boot import Signal, SignalKind

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.engine.health import outages
+from plasmatui.engine.health import outage_evidence
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.power_report import PowerEvent, PowerReport
 from plasmatui.remote.crash_traces import Dump, Traces
@@ -138,11 +138,13 @@ def logged_events(report: PowerReport, seen_at: float, booted_at: float, now: fl
     for record in reversed(report.records):
         if record.stamp is None or record.stamp <= PRE_INIT < (report.clock or 0):
             continue  # it may be of any day
-        at = outages.moment(record, report, now) or record.stamp  # a BMC may lose its clock along with its mains
+        at = (
+            outage_evidence.moment(record, report, now) or record.stamp
+        )  # a BMC may lose its clock along with its mains
         # A record that seems newer than the one after it was written before the BMC's clock was set back.
-        if not seen_at - outages.ROUNDING <= at <= following + outages.ROUNDING:
+        if not seen_at - outage_evidence.ROUNDING <= at <= following + outage_evidence.ROUNDING:
             break
         following = at
-        if at <= booted_at + outages.LOGGED_WITHIN:
+        if at <= booted_at + outage_evidence.LOGGED_WITHIN:
             events.insert(0, record.event)
     return tuple(events)

@@ -14,9 +14,9 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui.bmc.controller import BmcError, Controller
-from plasmatui.engine.health import outages
-from plasmatui.engine.health.machines import Machines
-from plasmatui.engine.health.outages import PowerPast
+from plasmatui.engine.health import outage_evidence
+from plasmatui.engine.health.machine_monitor import Machines
+from plasmatui.engine.health.outage_evidence import PowerPast
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import WhyOffSeen
@@ -66,22 +66,22 @@ class WhyOffWatch:
         """Note that nobody has watched the power for the last `away` seconds."""
         since = max(0.0, time.time() - away)
         for node in self._store.nodes:
-            self._keep(node, outages.unseen(self._past(node), since))
+            self._keep(node, outage_evidence.unseen(self._past(node), since))
 
     def power_changed(self, node: str) -> None:
         power, past, now = self._store.states[node].power, self._past(node), time.time()
         self._due.pop(node, None)
         if power.value is Power.ON:
-            self._keep(node, outages.seen_on(past, now))
+            self._keep(node, outage_evidence.seen_on(past, now))
         elif power.value is Power.UNKNOWN:
-            self._keep(node, outages.unseen(past, now))
+            self._keep(node, outage_evidence.unseen(past, now))
         else:
-            self._keep(node, outages.seen_off(past, now, is_by_us=bool(power.by)))
+            self._keep(node, outage_evidence.seen_off(past, now, is_by_us=bool(power.by)))
             self._due[node] = 0.0
             self._wake.set()
 
     def runs_with(self, node: str, flags: Mapping[ChassisFlag, bool]) -> None:
-        self._keep(node, outages.with_running_flags(self._past(node), flags, time.time()))
+        self._keep(node, outage_evidence.with_running_flags(self._past(node), flags, time.time()))
 
     def temperatures_read(self, node: str, is_too_hot: bool) -> None:
         self._keep(node, replace(self._past(node), hot_at=time.time() if is_too_hot else None))
@@ -143,8 +143,8 @@ class WhyOffWatch:
         if after is None or after.power != state.power:
             return
         if past.outage is None:  # the node has got the name of another one
-            past = outages.seen_off(past, time.time())
-        explained, why_off = outages.explain(past, report or PowerReport(), time.time())
+            past = outage_evidence.seen_off(past, time.time())
+        explained, why_off = outage_evidence.explain(past, report or PowerReport(), time.time())
         if report is not None:
             self._keep(node, explained)
         now = time.monotonic()

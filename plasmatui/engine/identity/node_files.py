@@ -10,9 +10,9 @@ from pathlib import Path
 
 import msgspec
 
-from plasmatui.engine.identity.belongings import DOUBT, FOLDER_DOUBT, is_set_aside
-from plasmatui.engine.identity.folders import Owners, move_folders, waiting_folders
-from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.identity.folder_moves import Owners, move_folders, waiting_folders
+from plasmatui.engine.identity.rename_tracker import DOUBT, FOLDER_DOUBT, is_set_aside
+from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.flake.deployed import source_of
 from plasmatui.inventory.copies import original_of
@@ -20,7 +20,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
 from plasmatui.journal.memory import Memory
 from plasmatui.model.command import CommandError
-from plasmatui.operations.runner.due_moves import DUE_MOVES, due_moves, names_in
+from plasmatui.operations.runner.pending_folder_moves import DUE_MOVES, due_moves, names_in
 from plasmatui.remote.installed_keys import HostKeyFile
 from plasmatui.units import first_few
 

@@ -11,7 +11,7 @@ from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.words import Lifecycle, OperationState
-from plasmatui.operations.runner.usage import FOUND
+from plasmatui.operations.runner.node_in_use import FOUND
 
 SOURCE = "engine"
 CORDONED = "cordoned"

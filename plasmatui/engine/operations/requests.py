@@ -9,13 +9,13 @@ from typing import Any
 import msgspec
 
 from plasmatui.engine.identity.node_files import NodeFiles
-from plasmatui.engine.operations.failed import FailedOperations
-from plasmatui.engine.operations.pending import PendingPlans, Show
+from plasmatui.engine.interfaces import ProblemError, known_nodes
+from plasmatui.engine.operations.failed_operations import FailedOperations
+from plasmatui.engine.operations.incompatible_operations import Withheld
+from plasmatui.engine.operations.pending_plans import PendingPlans, Show
 from plasmatui.engine.operations.step_logs import OperationLogs
-from plasmatui.engine.operations.withheld import Withheld
-from plasmatui.engine.ports import ProblemError, known_nodes
 from plasmatui.engine.server.session import Session
-from plasmatui.engine.state.marks import MarkRequests
+from plasmatui.engine.state.notes_and_locks import MarkRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.model import wire
@@ -26,7 +26,7 @@ from plasmatui.model.retries import failed_nodes, order_again, order_of_retry, p
 from plasmatui.model.rows import summarized
 from plasmatui.model.system import EditConflictError, flake_of
 from plasmatui.model.words import Role
-from plasmatui.operations.runner.locking import builds, with_flake, with_nix_path
+from plasmatui.operations.runner.flake_locking import builds, with_flake, with_nix_path
 from plasmatui.operations.runner.runner import Runner, StoppingError, UnknownOperationError
 
 MAX_RECORDS = 10_000

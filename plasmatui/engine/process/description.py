@@ -12,12 +12,12 @@ from plasmatui import __version__
 from plasmatui.base.users import user_name
 from plasmatui.coordination.coordinator import Coordinator
 from plasmatui.engine.consoles.consoles import ConsoleHub
-from plasmatui.engine.operations.withheld import Withheld
+from plasmatui.engine.operations.incompatible_operations import Withheld
 from plasmatui.engine.process.idleness import Idleness
+from plasmatui.engine.process.loop_meter import Meter
 from plasmatui.engine.process.lost_journal import NOTICE
-from plasmatui.engine.process.meter import Meter
 from plasmatui.engine.server.server import Server
-from plasmatui.engine.server.sharing import Sharing
+from plasmatui.engine.server.shared_socket import Sharing
 from plasmatui.engine.state.store import Store
 from plasmatui.engine.team.operations import summaries
 from plasmatui.inventory.inventory import Inventory

@@ -11,11 +11,11 @@ import signal
 import sys
 from collections.abc import Sequence
 
+from plasmatui.engine.alerts.failed_start import LastHook
 from plasmatui.engine.devices import make_devices
 from plasmatui.engine.engine import Engine
-from plasmatui.engine.process.claim import Claim
-from plasmatui.engine.process.faults import handle_faults, log_stacks, write_crash_file
-from plasmatui.engine.process.last_hook import LastHook
+from plasmatui.engine.process.crash_files import handle_faults, log_stacks, write_crash_file
+from plasmatui.engine.process.inventory_lock import Claim
 from plasmatui.engine.process.memory import settle_memory
 from plasmatui.engine.process.process import (
     EngineRunsError,
@@ -29,7 +29,7 @@ from plasmatui.engine.process.process import (
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.orders import ORDERS
-from plasmatui.operations.kinds import kind_for
+from plasmatui.operations.kind_registry import kind_for
 from plasmatui.paths import EnginePaths, NoHomeError, UnsafeDirectoryError, check_shared, engine_paths
 
 log = logging.getLogger(__name__)

@@ -18,9 +18,9 @@ import msgspec
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.consoles.consoles import ConsoleHub
+from plasmatui.engine.interfaces import ClientId
+from plasmatui.engine.operations.incompatible_operations import Withheld
 from plasmatui.engine.operations.step_logs import prune
-from plasmatui.engine.operations.withheld import Withheld
-from plasmatui.engine.ports import ClientId
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.journal.memory import Memory
@@ -28,8 +28,8 @@ from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.facts import BOOT_ID
 from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import ConsoleStatus
-from plasmatui.operations.kinds import kind_of, order_of
-from plasmatui.operations.runner.ports import Ledger
+from plasmatui.operations.kind_registry import kind_of, order_of
+from plasmatui.operations.runner.interfaces import Ledger
 from plasmatui.operations.runner.runner import Runner, interrupted
 
 ALIVE = "alive"

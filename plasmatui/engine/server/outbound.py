@@ -6,7 +6,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 
-from plasmatui.engine.state.batch import Batch
+from plasmatui.engine.state.change_batch import Batch
 from plasmatui.model import wire
 
 SLOW = 256 * 1024

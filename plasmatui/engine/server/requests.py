@@ -8,37 +8,37 @@ from typing import Any, Protocol
 
 import msgspec
 
-from plasmatui.engine.boots.watch import WatchHub
+from plasmatui.engine.boots.boot_watch import WatchHub
 from plasmatui.engine.bundle.evidence import Collector
 from plasmatui.engine.consoles.consoles import ConsoleHub
-from plasmatui.engine.health.checks import ChecksRequests
-from plasmatui.engine.health.health import HealthWatch
-from plasmatui.engine.health.silencing import Silencing
-from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.engine.health.checklist_requests import ChecksRequests
+from plasmatui.engine.health.ignored_sensors import Silencing
+from plasmatui.engine.health.service_monitor import HealthWatch
+from plasmatui.engine.health.system_monitor import SystemLooks
 from plasmatui.engine.identity.node_files import NodeFiles
-from plasmatui.engine.operations.failed import FailedOperations
-from plasmatui.engine.operations.pending import PendingPlans
+from plasmatui.engine.interfaces import ProblemError, known_nodes
+from plasmatui.engine.operations.failed_operations import FailedOperations
+from plasmatui.engine.operations.incompatible_operations import Withheld
+from plasmatui.engine.operations.pending_plans import PendingPlans
 from plasmatui.engine.operations.requests import ACTING, OperationRequests
 from plasmatui.engine.operations.step_logs import OperationLogs
-from plasmatui.engine.operations.withheld import Withheld
-from plasmatui.engine.ports import ProblemError, known_nodes
 from plasmatui.engine.process.lost_journal import LostJournal
 from plasmatui.engine.pxe import PxeRequests
 from plasmatui.engine.remote_commands import RemoteCommands
+from plasmatui.engine.server.boot_watch_requests import WatchRequests
 from plasmatui.engine.server.session import Session
-from plasmatui.engine.server.watch_requests import WatchRequests
 from plasmatui.engine.shells import ShellRequests
-from plasmatui.engine.state.marks import MarkRequests
+from plasmatui.engine.state.notes_and_locks import MarkRequests
 from plasmatui.engine.state.past import PastRequests
 from plasmatui.engine.state.store import Store
-from plasmatui.engine.trace.keeper import TraceKeeper
+from plasmatui.engine.trace.recent_exchanges import TraceKeeper
 from plasmatui.engine.trace.requests import TraceRequests
 from plasmatui.journal.journal import Journal
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_request
 from plasmatui.model.operation import Origin
 from plasmatui.model.words import Role
-from plasmatui.operations.kinds import word_of
+from plasmatui.operations.kind_registry import word_of
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.text import clean_line
 from plasmatui.trace.recording import caused_by, current_cause

@@ -13,7 +13,7 @@ from typing import Protocol
 
 from plasmatui import units
 from plasmatui.bmc.controller import BmcError
-from plasmatui.engine.ports import ClientId, ProblemError
+from plasmatui.engine.interfaces import ClientId, ProblemError
 from plasmatui.engine.server.access import Peer, Standing
 from plasmatui.engine.server.outbound import Outbound, SlowClientError
 from plasmatui.model import wire

@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
-from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.interfaces import ProblemError
 
 T = TypeVar("T")
 

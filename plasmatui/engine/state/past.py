@@ -10,12 +10,12 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from plasmatui import units
-from plasmatui.engine.boots.boots import BootWatch
+from plasmatui.engine.boots.boot_tracker import BootWatch
 from plasmatui.engine.consoles.consoles import MAX_HISTORY, ConsoleHub
-from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.interfaces import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.as_of import boots_at, operations_at
-from plasmatui.engine.state.batch import KEPT_EVENTS
+from plasmatui.engine.state.change_batch import KEPT_EVENTS
 from plasmatui.engine.state.fault_history import faults_of
 from plasmatui.engine.state.monitored_time import MonitoredTime
 from plasmatui.engine.state.reducer import reduce

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from plasmatui.engine.state.lines import describe
+from plasmatui.engine.state.event_text import describe
 from plasmatui.model.event import (
     OF_FINDINGS,
     AttemptsChanged,

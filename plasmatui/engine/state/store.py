@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
 
-from plasmatui.engine.state.batch import KEPT_EVENTS, Batch
-from plasmatui.engine.state.lines import describe
+from plasmatui.engine.state.change_batch import KEPT_EVENTS, Batch
+from plasmatui.engine.state.event_text import describe
 from plasmatui.engine.state.reducer import ROUTINE, lasting, reduce, standing
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire

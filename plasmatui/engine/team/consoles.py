@@ -10,7 +10,7 @@ from typing import Any
 from plasmatui.bmc.controller import BmcError
 from plasmatui.coordination.coordinator import Coordinator
 from plasmatui.engine.consoles.consoles import ConsoleHub
-from plasmatui.engine.ports import ClientId
+from plasmatui.engine.interfaces import ClientId
 from plasmatui.engine.state.store import Store
 from plasmatui.model.words import ConsoleStatus
 

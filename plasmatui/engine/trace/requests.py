@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
-from plasmatui.engine.trace.keeper import TraceKeeper
-from plasmatui.engine.trace.masked import exchange_of
+from plasmatui.engine.trace.masking import exchange_of
+from plasmatui.engine.trace.recent_exchanges import TraceKeeper
 from plasmatui.model import wire
 from plasmatui.model.checks import AskChecks
 from plasmatui.model.exchange import AskTrace, Exchanges, FollowTrace

@@ -37,7 +37,7 @@ class CertsRotateOrder(BaseOrder, frozen=True, tag="certs-rotate"):
     level=2,
     role=Role.ADMIN,
     words="sshkeys rotate",
-    work="sshkeys",
+    work="ssh_keys",
     everywhere=True,
     sentence="Rotate the SSH key on {}",
     traits=Traits(retry=Retry.ALWAYS),

@@ -5,7 +5,14 @@ from typing import Annotated
 from plasmatui.model.order import BaseOrder, Option, order
 
 
-@order("Custom command", "a command defined in the inventory", level=2, words="run", steps=("run", "hook-*"))
+@order(
+    "Custom command",
+    "a command defined in the inventory",
+    level=2,
+    words="run",
+    steps=("run", "hook-*"),
+    work="custom_commands",
+)
 class OwnOrder(BaseOrder, frozen=True, tag="own"):
     """Run a custom command for each node of SET.
 

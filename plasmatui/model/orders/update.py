@@ -133,7 +133,7 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     "Reboot, or rolling maintenance",
     "node by node, optionally after your package or firmware update command",
     level=2,
-    work="restart",
+    work="rolling_reboot",
     paced=False,
     traits=Traits(subjects=(Subject.RESTART,), implies_boot=True, skips_lost_storage=True),
 )

@@ -13,7 +13,7 @@ from typing import Final
 
 from plasmatui.nix.disks.disks import Disk, find_disk
 from plasmatui.nix.disks.layout import Layout, Part
-from plasmatui.nix.disks.room import by_priority
+from plasmatui.nix.disks.layout_fit import by_priority
 
 MARGIN: Final = 16 << 20
 """Bytes around each edge of a partition. libblkid reads up to 4 MiB from one (LUKS2); the rest is for alignment."""

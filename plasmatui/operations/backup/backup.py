@@ -32,17 +32,17 @@ from plasmatui.base.files import write_atomic
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import BackupOrder
 from plasmatui.model.words import StepResult
-from plasmatui.operations.backup import consul, marker
+from plasmatui.operations.backup import consul, marker_key
 from plasmatui.operations.backup.backup_plan import STREAM_LIMIT, look, node_data, services_of, steps, waves_of
-from plasmatui.operations.backup.gauges import Gauge
 from plasmatui.operations.backup.node_data import AT_NIXOS, NodeData, ServiceData, create_argv
 from plasmatui.operations.backup.streams import Copying, Stalls
+from plasmatui.operations.backup.transfer_rate import Gauge
+from plasmatui.operations.drain import service_pause
 from plasmatui.operations.etcd import snapshots
 from plasmatui.operations.kind import does
-from plasmatui.operations.members import service_pause
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.text import clean_line, last_lines
 
 MARGIN: Final = 64 * 1024 * 1024
@@ -198,8 +198,8 @@ async def _raft(work: NodeWork, order: BackupOrder, service: str) -> RaftSeen | 
     group = await read_group(work.site.cluster(), service)
     member = group.member(work.node)
     left = ""
-    if service == marker.SERVICE:
-        left = await marker.leave(work.site.cluster(), group, work.node, order.name)
+    if service == marker_key.SERVICE:
+        left = await marker_key.leave(work.site.cluster(), group, work.node, order.name)
     return RaftSeen(
         clean_line(member.id, 60) if member else "",
         ("leader" if member.id == group.leader else "follower") if member else "",

@@ -21,11 +21,11 @@ from plasmatui.model.operation import BackupOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup import consul
 from plasmatui.operations.backup.node_data import AT_NIXOS, NodeData, look_at, usual_directory
+from plasmatui.operations.drain.service_pause import SERVICE_LIMIT, START_LIMIT, STOP_LIMIT
 from plasmatui.operations.etcd.snapshots import backup_steps, data_of
-from plasmatui.operations.members.service_pause import SERVICE_LIMIT, START_LIMIT, STOP_LIMIT
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.rollout import Waves
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 
 LOOK_LIMIT: Final = 600.0
 STREAM_LIMIT: Final = 86400.0

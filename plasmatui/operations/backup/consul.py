@@ -16,11 +16,11 @@ from plasmatui.backups.manifest import RaftSeen
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.etcd.snapshots import owner_of
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
 
 if TYPE_CHECKING:
     from plasmatui.cluster.errors import ServiceError

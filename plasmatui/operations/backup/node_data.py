@@ -13,7 +13,7 @@ import msgspec
 from plasmatui.inventory.catalogue import KINDS
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.nix.generations import PROFILE
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

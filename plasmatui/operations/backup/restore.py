@@ -15,7 +15,6 @@ from plasmatui.backups.manifest import SNAPSHOT, BackupError, Part, RaftSeen, re
 from plasmatui.backups.verify import CHUNK, Contents, check_list, verify_part
 from plasmatui.model.operation import RestoreOrder
 from plasmatui.model.words import StepResult
-from plasmatui.operations.backup.gauges import Gauge
 from plasmatui.operations.backup.node_data import LIMIT, extract_argv, is_active, real_path
 from plasmatui.operations.backup.restore_plan import (
     COPY_LIMIT,
@@ -28,13 +27,14 @@ from plasmatui.operations.backup.restore_plan import (
     waves_of,
 )
 from plasmatui.operations.backup.streams import Copying, Stalls
+from plasmatui.operations.backup.transfer_rate import Gauge
+from plasmatui.operations.drain import service_pause
 from plasmatui.operations.etcd import snapshots
 from plasmatui.operations.kind import does
-from plasmatui.operations.members import service_pause
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.apart import why_failed
+from plasmatui.remote.isolated_queries import why_failed
 from plasmatui.text import clean_line, last_lines
 from plasmatui.trace.surprises import check_skipped
 

@@ -25,9 +25,9 @@ from plasmatui.model.operation import NodePlan, Order, RestoreOrder, Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.operations.backup import consul
 from plasmatui.operations.backup.node_data import usual_directory
-from plasmatui.operations.members.service_pause import SERVICE_LIMIT, START_LIMIT, STOP_LIMIT
+from plasmatui.operations.drain.service_pause import SERVICE_LIMIT, START_LIMIT, STOP_LIMIT
 from plasmatui.operations.runner.rollout import Waves
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 
 VERIFY_LIMIT: Final = 86400.0
 COPY_LIMIT: Final = 86400.0

@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
 
 STALL: Final = 300.0
 """Seconds without a byte after which a stream fails."""

@@ -6,8 +6,8 @@ import contextlib
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.site_access import Site
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -34,7 +34,7 @@ async def tried(site: Site, node: str, key: str) -> bool:
     Raises:
         CommandError: the node cannot be reached.
     """
-    from plasmatui.remote.failures import ConnectError, Why
+    from plasmatui.remote.connection_errors import ConnectError, Why
 
     try:
         async with login(site, node, key):

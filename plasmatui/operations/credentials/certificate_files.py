@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.certs.issue import Pair
 from plasmatui.certs.read import Certificate, CertificateError, parse_pem
-from plasmatui.nix.extrafiles import SECRETS_AT
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.nix.extra_files import SECRETS_AT
+from plasmatui.operations.runner.errors import NodeFailedError
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

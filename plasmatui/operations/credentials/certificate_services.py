@@ -10,11 +10,11 @@ from plasmatui.base.tls import fingerprint, unverified
 from plasmatui.certs.shown import shown_certificate
 from plasmatui.model.words import Health
 from plasmatui.operations.credentials.certificates_plan import RESTART_LIMIT, rotating, services_of
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.text import clean_line
 from plasmatui.trace import private
 

@@ -15,8 +15,8 @@ from plasmatui.model.words import Health
 from plasmatui.operations.credentials.certificate_files import LIMIT, NodeFiles, Owner, certificate_at, owner_of
 from plasmatui.operations.credentials.certificate_services import Shows, certificate_of, silent_ones
 from plasmatui.operations.credentials.certificates_plan import rotating
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.site_access import Site
 
 _STOPPED = ("inactive", "unknown", "")
 

@@ -7,7 +7,7 @@ from typing import Final
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import CertsRotateOrder, Step
 from plasmatui.model.step import Case, Effect, Phase
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 
 NEXT: Final = "_new"
 """Directory below the secrets for certificates that were issued but are not in use yet (`certs.rotate`)."""

@@ -8,13 +8,13 @@ from plasmatui.cluster.calls import members_call
 from plasmatui.model.operation import AddOrder, NodePlan, Order, ProvisionOrder, Step
 from plasmatui.model.step import Phase
 from plasmatui.operations.install import provision
-from plasmatui.operations.install.first_boot import join_note
+from plasmatui.operations.install.bootstrap_or_join import join_note
 from plasmatui.operations.kind import does
-from plasmatui.operations.members.membership import CHECK_LIMIT, check_join, concerned, groups_now, why_not_join
+from plasmatui.operations.members.membership_checks import CHECK_LIMIT, check_join, concerned, groups_now, why_not_join
 from plasmatui.operations.power.preflight import check_network_boot
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.roles import left_by
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 
 
 def steps(order: AddOrder, node: str, site: Site) -> tuple[Step, ...]:

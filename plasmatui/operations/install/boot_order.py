@@ -22,11 +22,11 @@ from plasmatui.nix.hardware import Hardware
 from plasmatui.nix.installer_programs import EFIBOOTMGR
 from plasmatui.operations.install.disks import read_disks
 from plasmatui.operations.install.hardware import look_at
-from plasmatui.operations.install.programs import missing_programs
+from plasmatui.operations.install.installer_programs import missing_programs
 from plasmatui.operations.power.bootdev import in_mode
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import installer
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.remote.answers import NoAnswerError, until_answered
 from plasmatui.text import clean_line
 

@@ -12,16 +12,16 @@ from plasmatui.model.words import Stage
 from plasmatui.nix import flake
 from plasmatui.nix.copying import Pace, of_log
 from plasmatui.nix.derivations import SYSTEM, were_collected
-from plasmatui.nix.jsonlog import BuildLog
+from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.tools import find_tool, tool_path
-from plasmatui.operations.install.broken_copy import with_retry
+from plasmatui.operations.install.copy_retry import with_retry
 from plasmatui.operations.install.flake import BUILD_LIMIT, environment, where
 from plasmatui.operations.install.nix_calls import Nix
-from plasmatui.operations.runner.endings import NodeFailedError, explained
+from plasmatui.operations.runner.errors import NodeFailedError, explained
 from plasmatui.operations.runner.local_jobs import JobRun
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.nix.disks.blank import Occupancy, blanking_command, occupancy_of
 from plasmatui.nix.disks.disks import Device, Disk, find_disk, lasting_name
-from plasmatui.nix.disks.kept import objection, to_format
+from plasmatui.nix.disks.kept_disks import objection, to_format
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.asking import ask
+from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.remote.retrying import ask
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

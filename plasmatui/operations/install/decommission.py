@@ -17,20 +17,20 @@ from plasmatui.model.operation import DecommissionOrder, DrainOrder, NodeDisks, 
 from plasmatui.model.step import Effect
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Lifecycle, Power
+from plasmatui.operations.drain import drain
+from plasmatui.operations.drain.restart_services import out_or_running
 from plasmatui.operations.install.erase import STEP as ERASE
 from plasmatui.operations.install.erase import account_of, erase, erase_steps, runs_idle_installer, with_erased_disks
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
 from plasmatui.operations.kind import Leaves, does
-from plasmatui.operations.members import drain
-from plasmatui.operations.members.members import leave_groups, leave_steps
-from plasmatui.operations.members.membership import CHECK_LIMIT
-from plasmatui.operations.members.start_again import out_or_running
+from plasmatui.operations.members.membership_checks import CHECK_LIMIT
+from plasmatui.operations.members.raft_removal import leave_groups, leave_steps
 from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.power.shutdown import off_steps, switch_off
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.ports import Absence
-from plasmatui.operations.runner.site import Change, Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.interfaces import Absence
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Change, Site
 
 FORGET_KEY = Step(
     "forget-key",

@@ -14,24 +14,24 @@ from plasmatui import units
 from plasmatui.model.command import CommandError
 from plasmatui.model.disk_health import DiskHealth
 from plasmatui.model.system import Disk
-from plasmatui.nix.anywhere import INSTALLER_ARGV, parse_installer
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.disks import erasing
 from plasmatui.nix.disks.blank import Occupancy
 from plasmatui.nix.disks.clearing import clear_arguments
 from plasmatui.nix.disks.disks import LASTING, LINKS_ARGV, LSBLK_ARGV, DiskProblem, Match, find_disk, match, parse_disks
-from plasmatui.nix.disks.groups import disks_in_arguments, group_clashes
 from plasmatui.nix.disks.labels import label_clashes
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.disks.room import shortage
+from plasmatui.nix.disks.layout_fit import shortage
+from plasmatui.nix.disks.volume_groups import disks_in_arguments, group_clashes
+from plasmatui.nix.nixos_anywhere import INSTALLER_ARGV, parse_installer
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.install.data_disks import confirm_formatting, kept_disks, read_formatted, read_occupancy
-from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.facts import observe_installer
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import installer, installer_host
-from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.asking import ask
+from plasmatui.remote.retrying import ask
 from plasmatui.storage import smart
 from plasmatui.text import last_lines
 

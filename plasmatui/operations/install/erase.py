@@ -20,12 +20,12 @@ from plasmatui.nix.disks import erasing
 from plasmatui.nix.disks.erasing import SAMPLES, SCRIPT, Job, Task, choose, describe, is_disk
 from plasmatui.operations.install.disks import LIMIT, RUNNING_LIMIT, about_names, check_installer, read_disks
 from plasmatui.operations.power.boot import installer_device, power_steps, to_installer, watch_steps
-from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plans import is_off
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import installer
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.trace.surprises import check_skipped
 
 if TYPE_CHECKING:

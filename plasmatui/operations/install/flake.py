@@ -10,18 +10,18 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Phase
 from plasmatui.nix import flake
-from plasmatui.nix.anywhere import JSON_LOG_SINCE, Features, parse_help
 from plasmatui.nix.configuration import Configuration, configuration_argv, parse_configuration
 from plasmatui.nix.flake import Built
+from plasmatui.nix.nixos_anywhere import JSON_LOG_SINCE, Features, parse_help
 from plasmatui.nix.programs import run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment, parse_version
+from plasmatui.operations.install.build_on_node import left_to_the_node
 from plasmatui.operations.install.nix_calls import BUILD_LIMIT as BUILD_LIMIT
 from plasmatui.operations.install.nix_calls import Listener as Listener  # released under this module
 from plasmatui.operations.install.nix_calls import Nix
-from plasmatui.operations.install.on_node import left_to_the_node
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 
 EVAL_LIMIT = BUILD_LIMIT  # the evaluation of a system may have to download inputs, or to build
 VERSION_LIMIT = 30.0

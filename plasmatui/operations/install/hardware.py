@@ -20,12 +20,12 @@ from plasmatui.model.system import Disk
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.hardware import GENERATED_ARGV, HARDWARE_ARGV, MARK, Hardware, module, obstacles, parse_hardware
-from plasmatui.operations.install.reachable import check_card
-from plasmatui.operations.runner.endings import LEAVE, STOP, NodeLeftError
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.install.reachable_nic import check_card
+from plasmatui.operations.runner.errors import LEAVE, STOP, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import installer
-from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.asking import ask
+from plasmatui.remote.retrying import ask
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

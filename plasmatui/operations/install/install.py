@@ -23,8 +23,9 @@ from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.flake import Built
 from plasmatui.nix.hardware import Hardware, obstacles
 from plasmatui.operations.install import network_trial
-from plasmatui.operations.install.anywhere import Calls, call_steps
 from plasmatui.operations.install.boot_order import bios_warning, boot_from
+from plasmatui.operations.install.confirmed_source import add_hardware, installed_system, record_layout
+from plasmatui.operations.install.disk_changes import LayoutDisks, read_layout_disks, why_disks_differ
 from plasmatui.operations.install.disks import (
     check_disks,
     check_installer,
@@ -34,29 +35,28 @@ from plasmatui.operations.install.disks import (
 )
 from plasmatui.operations.install.flake import BUILD_LIMIT, Tools, build, check_steps, find_tools, read_configuration
 from plasmatui.operations.install.hardware import Seen, before_build, check_hardware, doubts, look_at, note, take_in
+from plasmatui.operations.install.installed_system import system_steps, wait_system
+from plasmatui.operations.install.installer_programs import check_programs, kexec_warnings, missing_programs
 from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, look_at_running, start_installer
-from plasmatui.operations.install.needs import Running, check_login, read_secrets, script_text, with_needs
+from plasmatui.operations.install.lockout_check import check_reachable, plan_notes
 from plasmatui.operations.install.nix_calls import Nix, PlanProgress
-from plasmatui.operations.install.programs import check_programs, kexec_warnings, missing_programs
-from plasmatui.operations.install.reachable import check_card
-from plasmatui.operations.install.same_address import check_reachable, plan_notes
-from plasmatui.operations.install.same_disks import LayoutDisks, read_layout_disks, why_disks_differ
-from plasmatui.operations.install.source import add_hardware, installed_system, record_layout
-from plasmatui.operations.install.system import system_steps, wait_system
+from plasmatui.operations.install.nixos_anywhere import Calls, call_steps
+from plasmatui.operations.install.prerequisites import Running, check_login, read_secrets, script_text, with_needs
+from plasmatui.operations.install.reachable_nic import check_card
 from plasmatui.operations.kind import does
 from plasmatui.operations.power.netboot import leave_to_disk, without_installers
 from plasmatui.operations.power.preflight import check_running_installer
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.firewall_notes import firewall_notes
-from plasmatui.operations.runner.generating import refresh_flake
+from plasmatui.operations.runner.flake_regeneration import refresh_flake
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.roles import services_of
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import installer, installer_host
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.trace import private
 
 if TYPE_CHECKING:  # it imports cryptography, which is slow
-    from plasmatui.nix.extrafiles import Source
+    from plasmatui.nix.extra_files import Source
 
 LOOK_LIMIT = 60.0
 """Seconds for one check of the installer."""
@@ -356,7 +356,7 @@ async def _configuration(work: NodeWork, *, boots: bool, kexec: bool) -> Configu
 
 async def _secrets(work: NodeWork, configuration: Configuration, script: str) -> Source:
     """Return the node's secrets, with an SSH host key, so that the new system can be verified at its first boot."""
-    from plasmatui.nix.extrafiles import SecretsError, with_host_key
+    from plasmatui.nix.extra_files import SecretsError, with_host_key
 
     source = await read_secrets(work.node, work.site, configuration, script)
     try:

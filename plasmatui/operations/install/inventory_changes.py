@@ -10,9 +10,9 @@ import msgspec
 from plasmatui.inventory.text.edit import EditError, Editor
 from plasmatui.model.operation import NodePlan, Step
 from plasmatui.model.step import Effect
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.site import Change, Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Change, Site
 
 LIMIT = 60.0
 

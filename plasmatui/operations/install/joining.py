@@ -13,17 +13,17 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.etcd import joining as etcd
-from plasmatui.operations.members import health
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.health_gate import wait_for_services
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.roles import groups_in as groups_in
 from plasmatui.operations.runner.roles import groups_of as groups_of
 from plasmatui.operations.runner.roles import left_by as left_by
 from plasmatui.operations.runner.roles import services_of as services_of
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.asking import ask
+from plasmatui.remote.retrying import ask
 
 if TYPE_CHECKING:
     from plasmatui.cluster.join import JoinProgress
@@ -81,7 +81,7 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
                 "see-health",
                 "Wait until its services are healthy",
                 "GET /health of each",
-                health.LIMIT,
+                wait_for_services.LIMIT,
                 phase=Phase.JOIN,
             )
         )
@@ -119,7 +119,7 @@ async def see_join(work: NodeWork) -> None:
     await etcd.join(work)
     if services:
         boots.stage(node, Stage.SERVICES_UP, "running", "the services of its profile")
-        seen = await work.look("see-health", lambda: health.wait_healthy(work))
+        seen = await work.look("see-health", lambda: wait_for_services.wait_healthy(work))
         boots.stage(node, Stage.SERVICES_UP, "done", seen)
     if groups:
         boots.stage(node, Stage.JOINING, "running", " and ".join(groups))

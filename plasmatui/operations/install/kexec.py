@@ -16,24 +16,24 @@ from plasmatui.model.operation import NodePlan, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Stage
-from plasmatui.nix.anywhere import INSTALLER_ARGV, Installation, Phase, parse_installer, phase_argv
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.failures import explain
 from plasmatui.nix.flake import Built
 from plasmatui.nix.lines import LineSplitter, shown
-from plasmatui.operations.install.anywhere import STALL
+from plasmatui.nix.nixos_anywhere import INSTALLER_ARGV, Installation, Phase, parse_installer, phase_argv
 from plasmatui.operations.install.closures import pinned_ssh
 from plasmatui.operations.install.disks import read_disks, running_disks
 from plasmatui.operations.install.flake import Tools
-from plasmatui.operations.install.same_address import Connection, check_reachable, kexec_notes, read_connection
-from plasmatui.operations.runner.endings import NodeFailedError, failed
+from plasmatui.operations.install.lockout_check import Connection, check_reachable, kexec_notes, read_connection
+from plasmatui.operations.install.nixos_anywhere import STALL
+from plasmatui.operations.runner.errors import NodeFailedError, failed
 from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.local_jobs import JobRun
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import installer, system
-from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.asking import ask
+from plasmatui.remote.retrying import ask
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -20,17 +20,17 @@ from plasmatui.nix import network_trial
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.network_trial import DURATION, TrialState, trial_argv
 from plasmatui.nix.reachability import Access
-from plasmatui.operations.install.same_address import (
+from plasmatui.operations.install.lockout_check import (
     UNREACHABLE,
     check_untried,
     confirm_wipe,
     read_connection,
     why_not_tried,
 )
-from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import installer
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:

@@ -15,14 +15,14 @@ from typing import Any, Final, Protocol, TypeVar
 from plasmatui.model.system import LockedFlake
 from plasmatui.nix import derivations, flake
 from plasmatui.nix.evaluation import run_at
+from plasmatui.nix.evaluation_queue import evaluations
 from plasmatui.nix.flake import Built, Location
-from plasmatui.nix.jsonlog import BuildLog
+from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.programs import Ran, run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
-from plasmatui.nix.turns import evaluations
-from plasmatui.operations.runner.endings import NodeFailedError, explained
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError, explained
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.text import clean_line
 
 T = TypeVar("T")

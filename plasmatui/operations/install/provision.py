@@ -14,27 +14,27 @@ from plasmatui.model.operation import DrainOrder, NodePlan, Order, ProvisionOrde
 from plasmatui.model.step import Effect
 from plasmatui.model.system import Disk
 from plasmatui.nix.disks.disks import LASTING
+from plasmatui.operations.custom_commands import installed_steps, run_installed
+from plasmatui.operations.drain.drain import drain_steps, take_out, with_vms
+from plasmatui.operations.drain.restart_services import out_or_running
+from plasmatui.operations.drain.workloads import put_back, uncordon_steps
 from plasmatui.operations.install import install, unattended
+from plasmatui.operations.install.bootstrap_or_join import join_note
 from plasmatui.operations.install.disks import about_names, running_disks
-from plasmatui.operations.install.first_boot import join_note
 from plasmatui.operations.install.hardware import running_hardware
-from plasmatui.operations.install.intact import intact_until_wiped
+from plasmatui.operations.install.installed_system import system_steps, wait_system
+from plasmatui.operations.install.intact_system import intact_until_wiped
 from plasmatui.operations.install.joining import groups_of, join_steps, see_join
-from plasmatui.operations.install.needs import Running, with_needs
-from plasmatui.operations.install.system import system_steps, wait_system
+from plasmatui.operations.install.prerequisites import Running, with_needs
 from plasmatui.operations.kind import does
-from plasmatui.operations.members.drain import drain_steps, take_out, with_vms
-from plasmatui.operations.members.members import leave_groups, leave_steps
-from plasmatui.operations.members.own import installed_steps, run_installed
-from plasmatui.operations.members.start_again import out_or_running
-from plasmatui.operations.members.workloads import put_back, uncordon_steps
+from plasmatui.operations.members.raft_removal import leave_groups, leave_steps
 from plasmatui.operations.power.boot import installer_device, power_steps, to_installer, watch_steps
 from plasmatui.operations.power.netboot import without_installers
 from plasmatui.operations.power.preflight import check_network_boot
+from plasmatui.operations.runner.interfaces import Absence
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plans import is_off
-from plasmatui.operations.runner.ports import Absence
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 
 Prepared = install.Prepared | unattended.Filled
 

@@ -17,20 +17,20 @@ from plasmatui.cluster.calls import members_call
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder, Step
 from plasmatui.operations.install import provision
-from plasmatui.operations.install.first_boot import join_note
-from plasmatui.operations.install.intact import intact_until_wiped
+from plasmatui.operations.install.bootstrap_or_join import join_note
+from plasmatui.operations.install.intact_system import intact_until_wiped
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
 from plasmatui.operations.install.joining import groups_of, left_by
 from plasmatui.operations.kind import does
-from plasmatui.operations.members.members import leave_groups, leave_steps
-from plasmatui.operations.members.membership import CHECK_LIMIT, alive_in, groups_now, see_out
+from plasmatui.operations.members.membership_checks import CHECK_LIMIT, alive_in, groups_now, see_out
+from plasmatui.operations.members.raft_removal import leave_groups, leave_steps
 from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.power.shutdown import off_steps, switch_off
-from plasmatui.operations.runner.endings import AGAIN, STOP, NodeLeftError
+from plasmatui.operations.runner.errors import AGAIN, STOP, NodeLeftError
+from plasmatui.operations.runner.interfaces import Absence
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.ports import Absence
-from plasmatui.operations.runner.site import Change, Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.site_access import Change, Site
 
 BMC_LIMIT = 90.0
 PATIENCE = 5.0

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
 from plasmatui.nix.copying import Copied, Pace, PathLines, of_log, parse_sizes
-from plasmatui.nix.jsonlog import BuildLog
+from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.packages import closure_argv
 from plasmatui.nix.programs import run_local
 from plasmatui.operations.install.flake import Tools

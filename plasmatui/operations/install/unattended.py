@@ -29,23 +29,23 @@ from plasmatui.model.step import Effect
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.install import boot_order
-from plasmatui.operations.install.following import Follower, switched_off_error
-from plasmatui.operations.install.needs import with_ignored_keys
-from plasmatui.operations.install.system import BACK_LIMIT
+from plasmatui.operations.install.installed_system import BACK_LIMIT
+from plasmatui.operations.install.installer_progress import Follower, switched_off_error
+from plasmatui.operations.install.prerequisites import with_ignored_keys
 from plasmatui.operations.power.boot import BOOT_LIMIT, power_steps, power_up, wait_for_network_boot
-from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import WRONG_BOOT, FromNetwork, System, poll_until
 from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
 from plasmatui.operations.power.netboot import leave_to_disk, offers_of
+from plasmatui.operations.power.started_boot import boot_after
 from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
-from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.pxe.installers.answers import Answers, AnswersError, fill, missing_files
 from plasmatui.pxe.installers.offers import Offer, Phase
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 from plasmatui.pxe.service.once import StateFileError
-from plasmatui.remote.hostkeys import MOST, fingerprint_of
+from plasmatui.remote.console_fingerprints import MOST, fingerprint_of
 from plasmatui.text import clean_line
 
 CHECK_LIMIT: Final = 300.0

@@ -1,4 +1,4 @@
-"""Cluster members: drain, undrain, recover, and membership in raft groups."""
+"""Cluster membership: checks and removes members of raft groups, and accepts a machine as a node."""
 
 
 def __getattr__(name: str) -> object:

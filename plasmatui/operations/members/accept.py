@@ -9,10 +9,10 @@ from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.orders.members import AcceptOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.kind import does
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.ports import Depth
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.interfaces import Depth
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 
 TIMEOUT = 120.0
 """Seconds to read BMC and system again: twice the timeout of the slower one, SSH (`remote/facts.py`)."""

@@ -6,8 +6,8 @@ import contextlib
 
 from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.operations.power.netboot import offers_of
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.pxe.service.once import StateFileError
 
 

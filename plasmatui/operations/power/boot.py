@@ -19,7 +19,7 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import ConsoleStatus, Power, PowerAction, Stage, StepResult, without_node
 from plasmatui.operations.kind import does
 from plasmatui.operations.power import chosen_image, netboot, virtual_cd
-from plasmatui.operations.power.boot_after import boot_after, remember_boot
+from plasmatui.operations.power.address_learning import Learner
 from plasmatui.operations.power.boot_goals import PROBE as PROBE  # released under this module
 from plasmatui.operations.power.boot_goals import WRONG_BOOT, FromNetwork, Installer, LoginPrompt
 from plasmatui.operations.power.boot_goals import iso_still_tries as iso_still_tries  # released under this module
@@ -27,25 +27,25 @@ from plasmatui.operations.power.boot_wait import PRESS, failure_of, is_by_hand, 
 from plasmatui.operations.power.boot_wait import why_stopped as why_stopped  # released under this module
 from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override, override_steps
 from plasmatui.operations.power.iso_check import ready_iso
-from plasmatui.operations.power.learning import Learner
 from plasmatui.operations.power.power import restart, restart_from, wait_on, wait_on_step
 from plasmatui.operations.power.preflight import check_network_boot
 from plasmatui.operations.power.serial_port import learn_serial_port
-from plasmatui.operations.power.standstill import DHCP_GRACE as DHCP_GRACE  # released under this module
-from plasmatui.operations.power.standstill import GRACE as GRACE  # released under this module
-from plasmatui.operations.power.standstill import LOOP_LIMIT as LOOP_LIMIT  # released under this module
-from plasmatui.operations.power.standstill import SETTLED as SETTLED  # released under this module
-from plasmatui.operations.power.standstill import Standstill as Standstill  # released under this module
-from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
+from plasmatui.operations.power.stalled_boot import DHCP_GRACE as DHCP_GRACE  # released under this module
+from plasmatui.operations.power.stalled_boot import GRACE as GRACE  # released under this module
+from plasmatui.operations.power.stalled_boot import LOOP_LIMIT as LOOP_LIMIT  # released under this module
+from plasmatui.operations.power.stalled_boot import SETTLED as SETTLED  # released under this module
+from plasmatui.operations.power.stalled_boot import Standstill as Standstill  # released under this module
+from plasmatui.operations.power.started_boot import boot_after, remember_boot
+from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import installer
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.timeouts import ASK_LIMIT, CYCLE_LIMIT
 from plasmatui.pxe.iso.location import has_virtual_cd, iso_path
 
 if TYPE_CHECKING:
-    from plasmatui.remote.hostkeys import Fingerprint
+    from plasmatui.remote.console_fingerprints import Fingerprint
     from plasmatui.remote.waiting import Try
 
 BOOT_LIMIT = 1800.0

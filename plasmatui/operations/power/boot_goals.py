@@ -13,17 +13,17 @@ from plasmatui.inventory.machines import BootWay
 from plasmatui.model.boot import OTHER_SYSTEM, BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.words import Stage
-from plasmatui.operations.members.passphrase import in_background, wait_for_system, while_unlocking
+from plasmatui.operations.disk_unlock.passphrase import in_background, wait_for_system, while_unlocking
 from plasmatui.operations.power import virtual_cd
+from plasmatui.operations.power.address_learning import Learner
 from plasmatui.operations.power.architecture import check_architecture
-from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_wait import Goal, failure_of
 from plasmatui.operations.power.firewall import FirewallWatch
-from plasmatui.operations.power.learning import Learner
-from plasmatui.operations.power.standstill import LOOP_LIMIT, SETTLED
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.power.stalled_boot import LOOP_LIMIT, SETTLED
+from plasmatui.operations.power.started_boot import boot_after
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.work import NodeWork
 
 if TYPE_CHECKING:
     from plasmatui.remote.waiting import Try
@@ -96,7 +96,7 @@ class System(_FromDisk):
         await wait_for_system(work, timeout, other_than=self._other_than, look=follow, on_try=self._note)
 
     def _note(self, attempt: Try) -> None:
-        from plasmatui.remote.failures import Why
+        from plasmatui.remote.connection_errors import Why
 
         self.old_boot_answers = attempt.same_boot
         self._has_other_key = attempt.why is Why.HOST_KEY

@@ -15,13 +15,13 @@ from plasmatui.model.failed import POWER_CUT as POWER_CUT  # released under this
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Power
-from plasmatui.operations.members.passphrase import in_background
-from plasmatui.operations.power.boot_after import boot_after
-from plasmatui.operations.power.standstill import GRACE, Standstill
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.disk_unlock.passphrase import in_background
+from plasmatui.operations.power.stalled_boot import GRACE, Standstill
+from plasmatui.operations.power.started_boot import boot_after
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.text import last_lines
 
 SHUTDOWN_HANGS: Final = "shutdown-hangs"

@@ -17,10 +17,10 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import does
 from plasmatui.operations.power import virtual_cd
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.limits import ASK_LIMIT
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.timeouts import ASK_LIMIT
 
 UNVERIFIED = "unverified: the BMC cannot report it"
 NO_MODE = "the BMC cannot set the firmware mode, so the machine boots in the mode that its firmware is set to"

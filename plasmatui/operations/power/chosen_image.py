@@ -12,14 +12,14 @@ from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import BootOrder, NodePlan, Step
 from plasmatui.operations.power.netboot import offers_of
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.limits import ASK_LIMIT
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import installer
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.timeouts import ASK_LIMIT
 from plasmatui.pxe.images.choice import login_fault
 from plasmatui.pxe.images.chosen import ChosenImage, find_image
 from plasmatui.pxe.images.store import Store, StoreError
-from plasmatui.remote.asking import ask
+from plasmatui.remote.retrying import ask
 
 
 def check_step(node: str) -> Step:

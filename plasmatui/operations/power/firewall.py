@@ -8,8 +8,8 @@ from typing import Final
 from plasmatui.model.event import FindingCleared, FindingRaised
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.watch.offers import BootOffer
 
 FINDING: Final = "nothing-after-offer"

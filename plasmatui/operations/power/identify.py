@@ -6,10 +6,10 @@ from plasmatui.model.event import IdentifySeen
 from plasmatui.model.operation import IdentifyOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.kind import does
-from plasmatui.operations.runner.lights import Lights as Lights
-from plasmatui.operations.runner.limits import ASK_LIMIT
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.identify_lights import Lights as Lights
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.timeouts import ASK_LIMIT
 
 
 def steps(order: IdentifyOrder, node: str, site: Site) -> tuple[Step, ...]:

@@ -14,7 +14,7 @@ import msgspec
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.model.operation import NodePlan
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.pxe.iso import IsoError
 from plasmatui.pxe.iso.location import has_virtual_cd, iso_path, iso_urls
 from plasmatui.pxe.iso.script import iso_script

@@ -19,8 +19,8 @@ from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
 
 if TYPE_CHECKING:
-    from plasmatui.operations.runner.site import Site
-    from plasmatui.operations.runner.work import NodeWork
+    from plasmatui.operations.runner.node_work import NodeWork
+    from plasmatui.operations.runner.site_access import Site
 
 
 def without_installers(plans: Iterable[NodePlan], site: Site, why: str) -> tuple[NodePlan, ...]:

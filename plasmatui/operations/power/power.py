@@ -8,19 +8,19 @@ from collections.abc import Callable
 from functools import partial
 
 from plasmatui.bmc.controller import BmcError, InPostError
-from plasmatui.bmc.powering import off_and_on
+from plasmatui.bmc.power_cycle import off_and_on
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.operation import PowerOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.operations.kind import Leaves, does
 from plasmatui.operations.power import virtual_cd
-from plasmatui.operations.power.boot_after import remember_boot
-from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
+from plasmatui.operations.power.started_boot import remember_boot
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.timeouts import ASK_LIMIT, CYCLE_LIMIT
 
 ON_LIMIT = 60.0
 OFF_LIMIT = 30.0

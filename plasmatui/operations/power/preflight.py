@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from plasmatui.model.operation import NodePlan, Order
 from plasmatui.operations.kind import CheckedPlans
-from plasmatui.operations.power.boot_check import bootable
+from plasmatui.operations.power.netboot_check import bootable
 from plasmatui.operations.power.secure_boot import with_secure_boot
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 
 
 async def check_network_boot(order: Order, plans: tuple[NodePlan, ...], site: Site) -> CheckedPlans:

@@ -13,7 +13,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.bios import SECURE_BOOT, same_value
 from plasmatui.model.operation import NodePlan, Order
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.pxe.images.choice import published_name
 from plasmatui.pxe.images.signing import certificate_fingerprint
 from plasmatui.pxe.images.store import Store, StoreError

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from plasmatui.inventory.machines import SerialPort
 from plasmatui.inventory.text.edit import EditError
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.node_work import NodeWork
 
 
 async def learn_serial_port(work: NodeWork) -> None:

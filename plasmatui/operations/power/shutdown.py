@@ -10,10 +10,10 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, StepResult, without_node
 from plasmatui.operations.power.power import OFF_LIMIT, SOFT_LIMIT
-from plasmatui.operations.runner.endings import LEAVE, STOP, NodeLeftError
-from plasmatui.operations.runner.limits import ASK_LIMIT
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import LEAVE, STOP, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.timeouts import ASK_LIMIT
 
 LOOK_LIMIT = 60.0
 SLACK = ASK_LIMIT

@@ -10,15 +10,15 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.model.operation import NodePlan, Order, Step, UndrainOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction
-from plasmatui.operations.kinds import kind_of
+from plasmatui.operations.kind_registry import kind_of
 from plasmatui.operations.power.boot import BOOT_LIMIT
-from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.power.boot_goals import System
 from plasmatui.operations.power.boot_wait import wait_for_boot
-from plasmatui.operations.runner.limits import ASK_LIMIT
+from plasmatui.operations.power.started_boot import remember_boot
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.plans import is_off
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.timeouts import ASK_LIMIT
 
 Steps = Callable[[UndrainOrder, str, Site], tuple[Step, ...]]
 

@@ -12,12 +12,12 @@ import msgspec
 from plasmatui.bmc.controller import BmcError, InPostError, NoDriveError
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.words import Stage
-from plasmatui.operations.power.boot_after import boot_after
+from plasmatui.operations.power.started_boot import boot_after
 from plasmatui.operations.runner.inserted_iso import InsertedIso, inserted_iso, without_iso
 from plasmatui.operations.runner.inserted_iso import eject_at_end as eject_at_end
 from plasmatui.operations.runner.inserted_iso import has_iso as has_iso
-from plasmatui.operations.runner.node_keys import VIRTUAL_CD
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.journal_keys import VIRTUAL_CD
+from plasmatui.operations.runner.node_work import NodeWork
 
 _KERNEL_RUNS: Final = frozenset((Stage.KERNEL_START, Stage.INITRD_START, Stage.INSTALLER_UP))
 

@@ -14,9 +14,9 @@ from typing import Final
 
 from plasmatui.model.step import Effect, Step
 from plasmatui.model.words import StepResult
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.rollout import Turns
-from plasmatui.operations.runner.work import NodeWork
 
 WAIT: Final = Step(
     "wait-turn",

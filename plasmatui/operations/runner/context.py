@@ -6,8 +6,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from plasmatui.model.operation import NodeRecord, Origin, Pace, Step
-from plasmatui.operations.runner.contract import Contract
-from plasmatui.operations.runner.ports import Absence
+from plasmatui.operations.runner.interfaces import Absence
+from plasmatui.operations.runner.plan_contract import Contract
 from plasmatui.operations.runner.rollout import OneAtATime, Turns
 
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.remote.facts import read_facts
 from plasmatui.trace.surprises import check_skipped
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from plasmatui.flake.firewall import generated_firewall
 from plasmatui.flake.firewall_warnings import lockout_warnings, missing_rule_warnings, offline_lockout_warnings
 from plasmatui.model.operation import InstallOrder, Order, UpdateOrder
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import installer_host
 from plasmatui.remote.node_firewall import read_sources
 

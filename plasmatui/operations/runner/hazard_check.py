@@ -26,9 +26,10 @@ from plasmatui.model.traits import Subject
 from plasmatui.model.typist import TYPING_TIMEOUT
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import Kind
+from plasmatui.operations.runner.confirmed_down import is_seen_down
 from plasmatui.operations.runner.context import OperationContext
-from plasmatui.operations.runner.down import is_seen_down
-from plasmatui.operations.runner.endings import LEAVE, STOP, LastingHazardError, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import LEAVE, STOP, LastingHazardError, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.plan_recheck import CONTINUE
 from plasmatui.operations.runner.rollout_hazards import (
     RECENT,
     RolloutHazards,
@@ -36,8 +37,7 @@ from plasmatui.operations.runner.rollout_hazards import (
     read_storage_and_units,
     usual_effects,
 )
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.turn_check import CONTINUE
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.remote.answers import until_answered
 from plasmatui.trace.surprises import check_skipped
 

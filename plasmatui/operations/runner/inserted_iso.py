@@ -9,8 +9,8 @@ import msgspec
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import OperationRecord
-from plasmatui.operations.runner.node_keys import VIRTUAL_CD
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.journal_keys import VIRTUAL_CD
+from plasmatui.operations.runner.site_access import Site
 
 
 class InsertedIso(msgspec.Struct, frozen=True):

@@ -12,8 +12,8 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import SHOWN_OUTPUT
 from plasmatui.nix import job as jobs
 from plasmatui.nix.job import Ending, Job
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError, unfinished
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError, unfinished
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.trace import traced
 from plasmatui.trace.recording import MAX_ERRORS
 

@@ -12,7 +12,7 @@ from plasmatui.model.health import NODE_DOWN, POWER_LOST
 from plasmatui.model.repairs import BEFORE_POWER_ON
 from plasmatui.model.why_off import WhyOff, bmc_lines
 from plasmatui.model.words import BmcStatus, Power
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 
 BMC_TIMEOUT: Final = 20.0
 """Seconds for which a failure waits for the BMC's answers. Our choice: a rollback may be waiting too."""

@@ -18,18 +18,18 @@ from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import Health, Power
 from plasmatui.operations.kind import Kind, Leaves
-from plasmatui.operations.kinds import kind_of, level_of, word_of
-from plasmatui.operations.runner.claims import Access, Claim
-from plasmatui.operations.runner.contract import Contract, entry_is_outdated
-from plasmatui.operations.runner.down import is_seen_down
+from plasmatui.operations.kind_registry import kind_of, level_of, word_of
+from plasmatui.operations.runner.confirmed_down import is_seen_down
+from plasmatui.operations.runner.flake_locking import building_from, builds, locked, with_flake
 from plasmatui.operations.runner.hazard_check import with_hazards
-from plasmatui.operations.runner.locking import building_from, builds, locked, with_flake
-from plasmatui.operations.runner.logout import logout_warning
-from plasmatui.operations.runner.outlook import Outlook, with_larger_batch
-from plasmatui.operations.runner.ports import Absence, Judgement
-from plasmatui.operations.runner.records import unwritable
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.usage import lost_cluster_refusal
+from plasmatui.operations.runner.interfaces import Absence, Judgement
+from plasmatui.operations.runner.logout_warning import logout_warning
+from plasmatui.operations.runner.node_claims import Access, Claim
+from plasmatui.operations.runner.node_in_use import lost_cluster_refusal
+from plasmatui.operations.runner.plan_consequences import Outlook, with_larger_batch
+from plasmatui.operations.runner.plan_contract import Contract, entry_is_outdated
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.writable_records import unwritable
 from plasmatui.paths import agents
 from plasmatui.workloads.workload import snapshot
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 
 
 def groups_in(site: Site) -> tuple[str, ...]:

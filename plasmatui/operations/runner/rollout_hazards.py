@@ -17,8 +17,8 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, Step
 from plasmatui.model.parts import Defect, Part, PartKind
 from plasmatui.model.step import Effect, Phase
-from plasmatui.operations.runner.history import History
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.step_history import History
 from plasmatui.trace.surprises import check_skipped
 
 RECENT: Final = 10.0
@@ -26,7 +26,7 @@ RECENT: Final = 10.0
 
 READING_TIMEOUT: Final = 300.0
 """Seconds for which a disruption waits for a reading. Monitoring gives a login 60 s, and each of its batches of
-programs up to 75 s if one of them hangs (`remote/apart.py`)."""
+programs up to 75 s if one of them hangs (`remote/isolated_queries.py`)."""
 
 SLOW_READING: Final = 5.0
 """Seconds after which the node's row says what it is waiting for."""

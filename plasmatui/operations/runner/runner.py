@@ -38,20 +38,20 @@ from plasmatui.model.step import Effect
 from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations.kinds import kind_of, order_of, word_of
-from plasmatui.operations.runner.claims import Access, Claim
-from plasmatui.operations.runner.contract import Contract
+from plasmatui.operations.kind_registry import kind_of, order_of, word_of
+from plasmatui.operations.runner.console_typing import without_own_typing
+from plasmatui.operations.runner.flake_locking import is_foreign, locked
 from plasmatui.operations.runner.hazard_check import blockers_of
-from plasmatui.operations.runner.history import last_of_each
-from plasmatui.operations.runner.lights import Lights
-from plasmatui.operations.runner.locking import is_foreign, locked
-from plasmatui.operations.runner.own_typing import without_own_typing
+from plasmatui.operations.runner.identify_lights import Lights
+from plasmatui.operations.runner.interfaces import Locks
+from plasmatui.operations.runner.node_claims import Access, Claim
+from plasmatui.operations.runner.node_lending import Claimant, Sharing
+from plasmatui.operations.runner.operation_run import Run
 from plasmatui.operations.runner.pacing import Budget
+from plasmatui.operations.runner.plan_contract import Contract
 from plasmatui.operations.runner.plans import command_line, judged, make_plan, objections, obstacle, pace_options
-from plasmatui.operations.runner.ports import Locks
-from plasmatui.operations.runner.run import Run
-from plasmatui.operations.runner.sharing import Claimant, Sharing
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.step_history import last_of_each
 from plasmatui.workloads.workload import snapshot
 
 CLOSE_LIMIT = 5.0

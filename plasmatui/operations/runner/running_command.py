@@ -6,9 +6,9 @@ No override skips this. The processes that a command leaves behind only make its
 from __future__ import annotations
 
 from plasmatui.model.busy import BlockerKind
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.remote.busy import read_command_blockers
 from plasmatui.remote.node_command import UNITS
 

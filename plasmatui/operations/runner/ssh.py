@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from plasmatui.model.words import StepResult
-from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -27,8 +27,8 @@ def installer(work: NodeWork) -> Host:
 
 def installer_host(site: Site, node: str, boot: str) -> Host:
     """Same as `installer`. `boot` names the boot where the inventory accepts any key (`host_keys: accept-new`)."""
-    from plasmatui.remote.hostkeys import Fingerprint
-    from plasmatui.remote.trust import AcceptNew, Pinned
+    from plasmatui.remote.console_fingerprints import Fingerprint
+    from plasmatui.remote.host_key_policy import AcceptNew, Pinned
 
     keys = frozenset(Fingerprint(key) for key in site.boots.fingerprints(node))
     return site.hosts().installer(node, Pinned(keys) if keys else AcceptNew(boot))

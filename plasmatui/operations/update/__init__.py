@@ -1,4 +1,4 @@
-"""Updates, rollbacks and reboots of installed systems."""
+"""The command `update`, and the change of a node's system that it shares with `rollback` and `recover`."""
 
 
 def __getattr__(name: str) -> object:

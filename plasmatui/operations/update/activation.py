@@ -15,17 +15,17 @@ from plasmatui.nix.generations import parse_unit, release_argv, unit_argv
 from plasmatui.nix.rules.rule import Place
 from plasmatui.nix.switching import Outcome, Result
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.members.verdict import NodeHealth, how_to_ignore
+from plasmatui.operations.health_gate.verdict import NodeHealth, how_to_ignore
 from plasmatui.operations.power.boot_wait import OFF_TIMEOUT
-from plasmatui.operations.runner.down import is_seen_down
-from plasmatui.operations.runner.endings import NodeFailedError, failed
+from plasmatui.operations.runner.confirmed_down import is_seen_down
+from plasmatui.operations.runner.errors import NodeFailedError, failed
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT
 from plasmatui.remote.answers import has_gap, is_unanswered, until_answered
-from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import Guard, Required, run_batch
+from plasmatui.remote.retrying import ask
 from plasmatui.remote.units import Units, read_units
 from plasmatui.text import clean_line
 

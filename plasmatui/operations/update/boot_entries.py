@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from plasmatui.model.system import Mark
-from plasmatui.nix import bootentries, generations, grub, history, loader
+from plasmatui.nix import boot_entries, boot_loader, generations, grub, system_history
+from plasmatui.nix.boot_loader import Kind, Loader
 from plasmatui.nix.generations import release_argv
-from plasmatui.nix.loader import Kind, Loader
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.activation import Argvs, activate_between, unit_of
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
+from plasmatui.operations.update.change_method import Change, Target
 from plasmatui.operations.update.generations import LIMIT
-from plasmatui.operations.update.judging import judge_units_now
-from plasmatui.operations.update.method import Change, Target
-from plasmatui.remote.asking import ask
+from plasmatui.operations.update.health_gates import judge_units_now
 from plasmatui.remote.batch import Required, ask_batch
+from plasmatui.remote.retrying import ask
 from plasmatui.text import clean_line
 
 NO_ONE_TIME_BOOT = "its boot loader has no one-time boot"
@@ -29,14 +29,14 @@ def profile_argv(target: Target) -> Required:
 
 async def read_loader(work: NodeWork, default: str, before: Argvs = ()) -> Loader:
     """Run programs, and return the boot loader then. `default`: a system that it has an entry for."""
-    results = await ask_batch(system(work), (*before, *loader.ARGVS), limit=LIMIT)
-    return loader.parse_loader([each.out for each in results[len(before) :]], default)
+    results = await ask_batch(system(work), (*before, *boot_loader.ARGVS), limit=LIMIT)
+    return boot_loader.parse_loader([each.out for each in results[len(before) :]], default)
 
 
 async def _write_loader(work: NodeWork, default: str, before: Argvs) -> Loader:
     """Run programs, let a system write the boot loader with itself as the default, and read that back."""
-    done = await activate_between(work, default, "boot", before, loader.ARGVS)
-    return loader.parse_loader([each.out for each in done.after], default) if done.after else Loader()
+    done = await activate_between(work, default, "boot", before, boot_loader.ARGVS)
+    return boot_loader.parse_loader([each.out for each in done.after], default) if done.after else Loader()
 
 
 async def boot_once(work: NodeWork, change: Change, state: BootState) -> None:
@@ -48,9 +48,13 @@ async def boot_once(work: NodeWork, change: Change, state: BootState) -> None:
     """
     old, new = change.old, change.new
     # First: the node may never answer again to be told more.
-    marks = () if history.entry_of(state.history, new.system) else (history.mark_argv(new.system, Mark.UNTRIED),)
+    marks = (
+        ()
+        if system_history.entry_of(state.history, new.system)
+        else (system_history.mark_argv(new.system, Mark.UNTRIED),)
+    )
     if not (why := state.no_way_back(old)):
-        added = loader.must_be_added(state.loader, state.history, old.default, new.system, is_new=not new.number)
+        added = boot_loader.must_be_added(state.loader, state.history, old.default, new.system, is_new=not new.number)
         if old.default in added:
             work.log(
                 "the old system is added again as a generation, so that configurationLimit does not remove its boot "
@@ -80,7 +84,7 @@ async def _choose(work: NodeWork, change: Change, found: Loader) -> str:
     if found.kind is Kind.SYSTEMD_BOOT:
         found = await _reset_default(work, found, old.number, old.default)
         found = await _pin_default(work, found, old.number, old.default)
-    if (why := loader.no_way_back(found, old.trial(written=True))) or entry is None:
+    if (why := boot_loader.no_way_back(found, old.trial(written=True))) or entry is None:
         return why
     try:
         choose = found.once_argv(entry.id)
@@ -102,8 +106,8 @@ def _newest(found: Loader) -> int:
 def undoing_choices(work: NodeWork) -> Argvs:
     """Return the programs that undo what `boot_once` chose in EFI variables; they fail with GRUB. Run them before the
     boot loader is written: from 26.05 on, NixOS names its default in the same variable."""
-    pinned = (bootentries.default_argv(""),) if work.history.begun("boot-once") else ()
-    return (bootentries.once_argv(""), *pinned)
+    pinned = (boot_entries.default_argv(""),) if work.history.begun("boot-once") else ()
+    return (boot_entries.once_argv(""), *pinned)
 
 
 async def make_default(work: NodeWork, target: Target, runs: str) -> None:
@@ -139,7 +143,7 @@ async def force_default(work: NodeWork, target: Target, runs: str) -> None:
     if found.kind is Kind.GRUB:
         await _overwrite_grub_default(work, entry.id)
     else:
-        await ask(system(work), bootentries.default_argv(entry.id), limit=LIMIT)
+        await ask(system(work), boot_entries.default_argv(entry.id), limit=LIMIT)
         remark += ' Before another tool updates the node, run `bootctl set-default ""` there.'
     if not is_default(await read_loader(work, target.system)):
         raise failure
@@ -203,7 +207,7 @@ async def _verify_grub(work: NodeWork, found: Loader, target: Target) -> None:
 
 async def _reset_default(work: NodeWork, found: Loader, number: int, *systems: str) -> Loader:
     """Clear the EFI variables if they make another system boot. Return the loader then."""
-    for reset in (bootentries.once_argv(""), bootentries.default_argv("")):
+    for reset in (boot_entries.once_argv(""), boot_entries.default_argv("")):
         if not found.boots(number, *systems):
             work.log(_other_default(found, number))
             found = await read_loader(work, systems[0], (reset,))
@@ -214,7 +218,7 @@ async def _pin_default(work: NodeWork, found: Loader, number: int, default: str)
     """Make a system boot by default by the EFI variable, if nothing else does. Return the loader then."""
     if found.boots(number, default) or (entry := found.entry(default, number)) is None:
         return found
-    return await read_loader(work, default, (bootentries.default_argv(entry.id),))
+    return await read_loader(work, default, (boot_entries.default_argv(entry.id),))
 
 
 def _other_default(found: Loader, number: int) -> str:

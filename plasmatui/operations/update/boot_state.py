@@ -10,12 +10,12 @@ from plasmatui.model.command import Completed
 from plasmatui.model.consequences import Change
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.system import Mark
-from plasmatui.nix import bootparts, history, loader
-from plasmatui.nix.bootparts import BootParts
-from plasmatui.operations.runner.site import Site
+from plasmatui.nix import boot_loader, boot_parts, system_history
+from plasmatui.nix.boot_parts import BootParts
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.update.change_method import OldSystem
+from plasmatui.operations.update.generation_marks import note_history
 from plasmatui.operations.update.generations import LIMIT, nixos_facts, parse_history, systems_at
-from plasmatui.operations.update.known_marks import note_history
-from plasmatui.operations.update.method import OldSystem
 from plasmatui.remote.batch import ask_batch
 from plasmatui.remote.facts import FACTS_ARGV, parse_links
 
@@ -36,8 +36,8 @@ class BootState:
     """
 
     facts: SystemFacts
-    history: tuple[history.Entry, ...]
-    loader: loader.Loader
+    history: tuple[system_history.Entry, ...]
+    loader: boot_loader.Loader
     changes: tuple[Change, ...]
     runs: str
     new_mark: Mark = Mark.NONE
@@ -48,7 +48,7 @@ class BootState:
 
     def no_way_back(self, old: OldSystem, limit: int | None = None) -> str:
         """Return why the node could not boot the new system once and return; "" if it can."""
-        return loader.no_way_back(self.loader, old.trial(), self.history, limit)
+        return boot_loader.no_way_back(self.loader, old.trial(), self.history, limit)
 
 
 def refusal(why: str) -> str:
@@ -58,13 +58,13 @@ def refusal(why: str) -> str:
 
 def changes_argvs(toplevel: str) -> tuple[Sequence[str], ...]:
     """Print the parts of the booted system and of another one on the node; see `parse_changes`."""
-    return (*bootparts.node_argvs(bootparts.BOOTED), *bootparts.node_argvs(toplevel))
+    return (*boot_parts.node_argvs(boot_parts.BOOTED), *boot_parts.node_argvs(toplevel))
 
 
 def parse_changes(results: Sequence[Completed], new: BootParts | None = None) -> tuple[Change, ...]:
     """Return what a boot of the other system would change. `new`: its parts, if it is not on the node."""
     outputs = [each.out for each in results]
-    return bootparts.boot_changes(bootparts.parse_node(*outputs[:2]), new or bootparts.parse_node(*outputs[2:4]))
+    return boot_parts.boot_changes(boot_parts.parse_node(*outputs[:2]), new or boot_parts.parse_node(*outputs[2:4]))
 
 
 async def read_changes(host: Host, toplevel: str) -> tuple[Change, ...]:
@@ -77,22 +77,22 @@ async def read_boot_state(node: str, site: Site, new: str, parts: BootParts | No
 
     Raises: as `observe_nixos`.
     """
-    programs = (FACTS_ARGV, *history.ARGVS, *loader.ARGVS, *changes_argvs(new))
+    programs = (FACTS_ARGV, *system_history.ARGVS, *boot_loader.ARGVS, *changes_argvs(new))
     host = site.hosts().system(node)
     first, *results = await ask_batch(host, programs, limit=LIMIT)
-    facts, middle = nixos_facts(node, site, first), len(history.ARGVS) + len(loader.ARGVS)
+    facts, middle = nixos_facts(node, site, first), len(system_history.ARGVS) + len(boot_loader.ARGVS)
     if facts.specialisation and parts is None:  # the one of that name is kept, and may have another kernel
         (runs,) = await systems_at(host, [f"{new}/specialisation/{facts.specialisation}"])
         changes = await read_changes(host, runs or new)
     else:
         runs, changes = "", parse_changes(results[middle:], parts)
-    generations = parse_history(node, results[: len(history.ARGVS)])
+    generations = parse_history(node, results[: len(system_history.ARGVS)])
     note_history(node, site.memory, generations)
     return BootState(
         facts,
         generations,
-        loader.parse_loader([each.out for each in results[len(history.ARGVS) : middle]], facts.next),
+        boot_loader.parse_loader([each.out for each in results[len(system_history.ARGVS) : middle]], facts.next),
         changes,
         runs or new,
-        history.mark_of(parse_links(results[0].out.decode(errors="replace").splitlines()), new)[1],
+        system_history.mark_of(parse_links(results[0].out.decode(errors="replace").splitlines()), new)[1],
     )

@@ -16,14 +16,14 @@ from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import RebootRule
 from plasmatui.nix import hidden_networks, unit_changes
-from plasmatui.nix.loader import Kind, loses_entry
-from plasmatui.operations.runner.contract import Contract
-from plasmatui.operations.runner.site import Site
+from plasmatui.nix.boot_loader import Kind, loses_entry
+from plasmatui.operations.runner.plan_contract import Contract
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
+from plasmatui.operations.update.change_method import Method
 from plasmatui.operations.update.generations import LIMIT
-from plasmatui.operations.update.method import Method
-from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
+from plasmatui.remote.retrying import ask
 from plasmatui.text import clean_line
 from plasmatui.trace.surprises import check_skipped
 from plasmatui.units import first_few

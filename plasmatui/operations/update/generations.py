@@ -12,18 +12,18 @@ from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.system import Generation, Mark
-from plasmatui.nix import generations, history
-from plasmatui.nix.history import Entry
+from plasmatui.nix import generations, system_history
+from plasmatui.nix.system_history import Entry
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.operations.runner.facts import observe_system
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.known_marks import note_marks
-from plasmatui.remote.asking import ask
+from plasmatui.operations.update.generation_marks import note_marks
 from plasmatui.remote.batch import ask_batch
 from plasmatui.remote.facts import facts_of, parse_links, read_facts, system_of
+from plasmatui.remote.retrying import ask
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -58,7 +58,7 @@ def _nixos(node: str, facts: SystemFacts) -> SystemFacts:
 
 async def read_history(host: Host) -> tuple[Entry, ...]:
     """Return the generations of all system profiles with their marks. Raises `CommandError`."""
-    return parse_history(host.node, await ask_batch(host, history.ARGVS, limit=LIMIT, sudo=False))
+    return parse_history(host.node, await ask_batch(host, system_history.ARGVS, limit=LIMIT, sudo=False))
 
 
 def parse_history(node: str, results: Sequence[Completed]) -> tuple[Entry, ...]:
@@ -68,14 +68,14 @@ def parse_history(node: str, results: Sequence[Completed]) -> tuple[Entry, ...]:
     if not lines or len(lines) % 2:
         raise CommandError("command-failed", f"{node}: its generations changed while they were read")
     systems = zip((line.removesuffix("/init") for line in lines[:count]), map(system_of, lines[count:]), strict=True)
-    return history.entries(links, {path: system for path, system in systems if path in links})
+    return system_history.entries(links, {path: system for path, system in systems if path in links})
 
 
 async def systems_at(host: Host, paths: list[str]) -> list[str]:
     """Return the system that each path leads to, "" where there is none. Raises `CommandError`."""
     if not paths:
         return []
-    ran = await ask(host, history.inits_argv(paths), limit=LIMIT, sudo=False, check=True)
+    ran = await ask(host, system_history.inits_argv(paths), limit=LIMIT, sudo=False, check=True)
     lines = ran.out.decode(errors="replace").splitlines()
     if len(lines) != len(paths):
         raise CommandError("command-failed", f"{host.node}: realpath printed {len(lines)} lines for {len(paths)} paths")
@@ -86,11 +86,11 @@ async def mark(work: NodeWork, marks: Mapping[str, Mark], before: Sequence[Seque
     """Run programs, and mark systems on the node. A full disk must not fail a change that has worked, so a mark that
     fails is only logged."""
     note_marks(work.node, work.site.memory, marks)
-    programs = (*before, *(history.mark_argv(path, word) for path, word in marks.items()))
+    programs = (*before, *(system_history.mark_argv(path, word) for path, word in marks.items()))
     results = await ask_batch(system(work), programs, limit=LIMIT) if programs else []
     for (path, word), ran in zip(marks.items(), results[len(before) :], strict=True):
         if ran.status != 0 and word is not Mark.UNTRIED:  # that one gives way to any mark that exists
-            work.log(f"{path} could not be marked as {word} in {history.MARKS}")
+            work.log(f"{path} could not be marked as {word} in {system_history.MARKS}")
 
 
 async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:
@@ -112,8 +112,8 @@ async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:
         raise NodeFailedError("generation-drift", f"{node}: its generations cannot be read: {error}") from error
     known = await read_history(host)
     own = {each.number: each for each in known if not each.profile}
-    running, booted = (history.entry_of(known, path, facts.generation) for path in (facts.base, facts.booted))
-    upcoming = history.entry_of(known, facts.next, facts.generation)
+    running, booted = (system_history.entry_of(known, path, facts.generation) for path in (facts.base, facts.booted))
+    upcoming = system_history.entry_of(known, facts.next, facts.generation)
     is_overruled = upcoming is not None and bool(upcoming.profile)
     result = []
     for each in found:

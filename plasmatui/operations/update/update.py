@@ -12,23 +12,23 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, Order, Step, UpdateOrder
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule
+from plasmatui.operations.drain.rolling_steps import is_canary, turn_step, wait_turn, waves_of, with_turns
+from plasmatui.operations.health_gate.gate import soak_of
 from plasmatui.operations.install.closures import build_closure, builds_itself, closure_steps, copy_closure
 from plasmatui.operations.kind import does
-from plasmatui.operations.members.gate import soak_of
-from plasmatui.operations.members.rolling import is_canary, turn_step, wait_turn, waves_of, with_turns
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.rollout import Waves
-from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.site_access import Site
 from plasmatui.operations.runner.ssh import system
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.boot_state import BootState, read_boot_state
-from plasmatui.operations.update.change import change_steps, change_system, has_begun, pin_step, pinned
+from plasmatui.operations.update.change_method import Method, OldSystem, Target
+from plasmatui.operations.update.change_system import change_steps, change_system, has_begun, pin_step, pinned
 from plasmatui.operations.update.consequences import OPTIONS, entry_limit
 from plasmatui.operations.update.generations import LIMIT, observe_nixos
-from plasmatui.operations.update.method import Method, OldSystem, Target
-from plasmatui.operations.update.new_packages import keep_lock, lock_steps, not_renewed, with_lock_notes
-from plasmatui.operations.update.packages import REJECTED_BEFORE, changes_step, see_changes, with_changes
-from plasmatui.operations.update.trial import not_live
+from plasmatui.operations.update.lock_renewal import keep_lock, lock_steps, not_renewed, with_lock_notes
+from plasmatui.operations.update.package_diff import REJECTED_BEFORE, changes_step, see_changes, with_changes
+from plasmatui.operations.update.trial_activation import not_live
 
 
 def _method(order: UpdateOrder, *, canary: bool = True) -> Method:

@@ -2,7 +2,7 @@
 
 The first voters bootstrap the cluster together, with the same list of peers; all other nodes join it. This is only
 valid when the cluster is first formed: a node that bootstraps later would form a second cluster. An installation
-therefore adjusts the file to the current state of the cluster (`operations/install/first_boot.py`).
+therefore adjusts the file to the current state of the cluster (`operations/install/bootstrap_or_join.py`).
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.orders import ORDERS
-from plasmatui.report import pending as report
+from plasmatui.report import pending_plan as report
 from plasmatui.report.operation import order_text
 from plasmatui.ui.context import app_of
 

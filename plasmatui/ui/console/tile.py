@@ -11,7 +11,7 @@ from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.paths import UnsafeDirectoryError, make_private, state_root
 from plasmatui.report.conditions import BROKEN, Condition, sign_of
-from plasmatui.report.standing import standing
+from plasmatui.report.node_summary import standing
 from plasmatui.ui.commands.actions import STOP_TYPING, TYPING
 from plasmatui.ui.console.feeds import ConsoleHub
 from plasmatui.ui.console.recorded import MOST_ROWS, excerpts

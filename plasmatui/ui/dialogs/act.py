@@ -23,10 +23,10 @@ from plasmatui.model.operation import (
 from plasmatui.model.order import Act, BaseOrder, Setting, command_line, filled, settings
 from plasmatui.model.orders import ORDERS, orders_of
 from plasmatui.model.words import Power, PowerAction
-from plasmatui.report.decision import LABEL
 from plasmatui.report.lines import Part
 from plasmatui.report.node import boot_words
-from plasmatui.report.standing import standing
+from plasmatui.report.node_summary import standing
+from plasmatui.report.plan_details import LABEL
 from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.dialogs.order import OrderDialog
 from plasmatui.ui.paragraph import Paragraph, Unit

@@ -19,10 +19,10 @@ from plasmatui.model.orders import ORDERS
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import Role
 from plasmatui.report import glyphs
-from plasmatui.report import plan as report
-from plasmatui.report.decision import LABEL, decision_lines, detail_lines, labelled, target_lines
+from plasmatui.report import plan_steps as report
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import order_words, without_store_paths
+from plasmatui.report.plan_details import LABEL, decision_lines, detail_lines, labelled, target_lines
 from plasmatui.ui.dialogs.base import Confirm
 from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.dialogs.summary import refusal_sentence, summary_page

@@ -17,7 +17,7 @@ from plasmatui.report.fault_text import below_fault, fix_of
 from plasmatui.report.faults import explained, faults_to_show
 from plasmatui.report.health import group_lines
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.majority import QUORUM_LOST, voter_lines
+from plasmatui.report.lost_majority import QUORUM_LOST, voter_lines
 from plasmatui.report.problems import Problem, Source
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.dialogs.lists import ListDialog

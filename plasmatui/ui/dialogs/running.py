@@ -10,10 +10,10 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
 from plasmatui.model.retries import can_start_anew, failed_nodes, plan_of_retry
 from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState
-from plasmatui.report.decision import Row, labelled
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.operation import by_reason, order_text, order_words, question, running_step
 from plasmatui.report.operation_steps import LAST_LINES
+from plasmatui.report.plan_details import Row, labelled
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import Confirm, ConfirmDialog
 from plasmatui.ui.dialogs.option import Option

@@ -8,11 +8,11 @@ from plasmatui.model.operation import NodePlan, Plan, RecoverOrder
 from plasmatui.model.order import traits_of
 from plasmatui.model.why_off import OffReason
 from plasmatui.model.words import without_node
-from plasmatui.report import decision
-from plasmatui.report.brief import brief_lines
+from plasmatui.report import plan_details
 from plasmatui.report.conditions import URGENT
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.standing import standing
+from plasmatui.report.node_summary import standing
+from plasmatui.report.plan_summary import brief_lines
 from plasmatui.ui.context import Context
 
 
@@ -29,7 +29,7 @@ def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLin
         lines[1:1] = [*why, text_line((method, ""), hang=2)]
     if has_many_notes:
         hazards = [(node.node, text) for node in taking for text in node.hazards]
-        lines += (text_line(*row, hang=2) for row in decision.by_kind(hazards, "role-warning", len(taking)))
+        lines += (text_line(*row, hang=2) for row in plan_details.by_kind(hazards, "role-warning", len(taking)))
     notes = {without_node(note, node.node) for node in taking for note in node.notes if note not in node.hazards}
     if has_many_notes and notes:
         count = "1 note" if len(notes) == 1 else f"{len(notes)} notes"
@@ -51,7 +51,9 @@ def _why_recover(context: Context, plan: Plan) -> list[TextLine]:
         told = standing(context.store.state(node.node), context.glyphs, context.clock())
         if told.condition in URGENT and not node.skipped:
             faults.append((node.node, f"{told.word} {told.time}".rstrip()))
-    return [text_line(("Why: ", ""), *row, hang=2) for row in decision.by_kind(faults, "role-error", len(plan.nodes))]
+    return [
+        text_line(("Why: ", ""), *row, hang=2) for row in plan_details.by_kind(faults, "role-error", len(plan.nodes))
+    ]
 
 
 def refusal_sentence(plan: Plan) -> str:

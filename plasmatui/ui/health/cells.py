@@ -13,7 +13,7 @@ from plasmatui.model.words import Health
 from plasmatui.report.conditions import OF_VERDICT, colour_of, sign_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.health import SIGNS, certificate, clock, look, service_label, short_word, system
-from plasmatui.report.standing import name_cell, role
+from plasmatui.report.node_summary import name_cell, role
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.columns import NARROWEST_NAME, WIDEST_NAME, natural
 from plasmatui.ui.widgets.gridlayout import GAP, GUTTER, Cell, Column

@@ -20,9 +20,9 @@ from plasmatui.report import glyphs
 from plasmatui.report.conditions import MOVING, Work, sign_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.node import boot_words, finding_words, system_words
-from plasmatui.report.standing import Standing as Standing
-from plasmatui.report.standing import bmc_cell, cell, health_cell, last_event, lifecycle_cell, name_cell, standing
-from plasmatui.report.standing import role as role
+from plasmatui.report.node_summary import Standing as Standing
+from plasmatui.report.node_summary import bmc_cell, cell, health_cell, last_event, lifecycle_cell, name_cell, standing
+from plasmatui.report.node_summary import role as role
 from plasmatui.report.systems import load_of, revision_of, role_of
 from plasmatui.text import clean_line
 from plasmatui.ui.nodes.activity import Shown, ShownActivity

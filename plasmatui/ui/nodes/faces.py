@@ -13,7 +13,7 @@ from plasmatui.model.words import Health
 from plasmatui.report.conditions import IMPAIRED, MOVING, URGENT, Condition, sign_of, style_of
 from plasmatui.report.faults import fault_words, faults_to_show, serials_of
 from plasmatui.report.lines import Part
-from plasmatui.report.standing import silenced_words, standing
+from plasmatui.report.node_summary import silenced_words, standing
 from plasmatui.report.systems import load_of, role_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.activity import shown_activity, tile_lines

@@ -13,7 +13,7 @@ from plasmatui.report.faults import words_of
 from plasmatui.report.finding import finding_lines, of_node, page_line
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.node import boot_words, lifecycle_words
-from plasmatui.report.standing import standing
+from plasmatui.report.node_summary import standing
 from plasmatui.report.switch_ports import port_words
 from plasmatui.report.systems import revision_of
 from plasmatui.ui.context import Context

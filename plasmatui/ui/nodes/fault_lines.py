@@ -18,7 +18,7 @@ from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.faults import by_finding, explained, explanation, faults_to_show, headlines, remarks_of
 from plasmatui.report.finding import TO_FIX, of_node
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.majority import EFFECTS, QUORUM_LOST, voter_lines
+from plasmatui.report.lost_majority import EFFECTS, QUORUM_LOST, voter_lines
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import advice_lines, evidence_lines, fix_key, step_for, step_lines
 

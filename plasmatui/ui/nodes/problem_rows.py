@@ -11,7 +11,7 @@ from rich.cells import cell_len
 from plasmatui import units
 from plasmatui.model.next_step import ByHand, Run, Wait
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.majority import QUORUM_LOST
+from plasmatui.report.lost_majority import QUORUM_LOST
 from plasmatui.report.problems import Problem, Source
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import shorter, wrapped

@@ -14,7 +14,7 @@ from plasmatui.model.repairs import START_UNITS
 from plasmatui.model.retries import can_start_anew
 from plasmatui.report.fault_text import first_lines
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.majority import QUORUM_LOST
+from plasmatui.report.lost_majority import QUORUM_LOST
 from plasmatui.report.next_steps import RESCUE as RESCUE  # released under this module
 from plasmatui.report.next_steps import merged
 from plasmatui.report.operation_steps import run

@@ -24,8 +24,8 @@ from plasmatui.report.finding import of_node
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import order_text
+from plasmatui.report.overdue import slow
 from plasmatui.report.problems import Problem, Source, finding_of
-from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import whole_where_room, wrapped
 from plasmatui.ui.nodes import facts

@@ -14,9 +14,9 @@ from plasmatui.report import glyphs
 from plasmatui.report.conditions import URGENT, Condition, sign_of, style_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.majority import QUORUM_LOST, voter_lines
+from plasmatui.report.lost_majority import QUORUM_LOST, voter_lines
+from plasmatui.report.node_summary import silenced_words
 from plasmatui.report.problems import Problem
-from plasmatui.report.standing import silenced_words
 from plasmatui.report.systems import most_common
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.problem_rows import problem_rows, step_below

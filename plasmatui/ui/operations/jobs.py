@@ -11,7 +11,7 @@ from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.progress import Estimate, estimate
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
-from plasmatui.report import pending
+from plasmatui.report import pending_plan
 from plasmatui.report.lines import Part
 from plasmatui.report.operation import (
     asks,
@@ -24,8 +24,8 @@ from plasmatui.report.operation import (
     running_step,
     watches_boot,
 )
+from plasmatui.report.overdue import slow
 from plasmatui.report.pipeline import outlook
-from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
 
 JOBS_SHOWN = 2
@@ -118,7 +118,7 @@ def pending_lines(context: Context) -> list[tuple[list[Part], list[Part]]]:
     if not plans:
         return []
     plan = min(plans, key=lambda each: not each.end)
-    title, state = pending.title(plan), pending.state(plan, context.clock())
+    title, state = pending_plan.title(plan), pending_plan.state(plan, context.clock())
     if plan.end:
         sign, style = ("error", "bold role-error") if plan.problem else ("warning", "bold role-warning")
         left: list[Part] = [(f" {glyph[sign]} {title} ", style), (state, "")]

@@ -6,7 +6,7 @@ import contextlib
 
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
-from plasmatui.report import pending as report
+from plasmatui.report import pending_plan as report
 from plasmatui.report.lines import text_line
 from plasmatui.report.operation import without_store_paths
 from plasmatui.ui.context import context_of

@@ -18,7 +18,7 @@ from plasmatui.inventory.text.tree import parse
 from plasmatui.model.node import Node
 from plasmatui.nix.failures import explain
 from plasmatui.nix.grub import parse_menu
-from plasmatui.nix.jsonlog import BuildLog
+from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.progress import AnywhereProgress
 from plasmatui.report.log_fields import field_parts
 from plasmatui.text import clean_text, decode

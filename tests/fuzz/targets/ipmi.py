@@ -16,7 +16,7 @@ from unittest import mock
 from plasmatui.bmc.controller import BmcError, BmcTarget
 from plasmatui.bmc.ipmi import decoders as helper_module
 from plasmatui.bmc.ipmi.decoders import Helpers
-from plasmatui.bmc.ipmi.logon import Logon
+from plasmatui.bmc.ipmi.handshake import Logon
 from plasmatui.bmc.ipmi.rmcp import LogonError, Reply, SessionLostError
 from plasmatui.bmc.ipmi.session import Session as OurSession
 from plasmatui.bmc.ipmi.sockets import Sockaddr, channels

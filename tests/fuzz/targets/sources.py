@@ -11,14 +11,14 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.command import Commands
-from plasmatui.nix.anywhere import parse_help, parse_installer, parse_mounted
 from plasmatui.nix.configuration import parse_configuration
 from plasmatui.nix.disks.disks import parse_disks
 from plasmatui.nix.failures import explain
 from plasmatui.nix.flake import parse_built, parse_metadata, parse_names, parse_outputs
 from plasmatui.nix.generations import parse_links, parse_list
 from plasmatui.nix.grub import parse_environment, parse_menu
-from plasmatui.nix.jsonlog import BuildLog
+from plasmatui.nix.json_log import BuildLog
+from plasmatui.nix.nixos_anywhere import parse_help, parse_installer, parse_mounted
 from plasmatui.nix.progress import AnywhereProgress
 from plasmatui.nix.switching import read_outcome
 from plasmatui.nix.tools import OutputError

@@ -13,7 +13,7 @@ from pathlib import Path
 import plasmatui
 from plasmatui.inventory import initrd
 from plasmatui.inventory.loader import load
-from plasmatui.nix.extrafiles import initrd_host_key
+from plasmatui.nix.extra_files import initrd_host_key
 from tests.lab.node import debian
 from tests.lab.node.units import provisioning_unit
 

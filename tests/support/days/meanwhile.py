@@ -1,7 +1,7 @@
 """What happens to the node of a scene while an operation is under way."""
 
 from plasmatui.client.connection import login_name, user_name
-from plasmatui.engine.ports import ClientId
+from plasmatui.engine.interfaces import ClientId
 from plasmatui.model.operation import Origin
 
 

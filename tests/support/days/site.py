@@ -16,8 +16,8 @@ import pytest
 
 from plasmatui.base import process
 from plasmatui.client import connection
-from plasmatui.engine.boots import boots, watch
-from plasmatui.engine.process import meter, standstill
+from plasmatui.engine.boots import boot_tracker, boot_watch
+from plasmatui.engine.process import loop_meter, suspension
 from plasmatui.inventory.ranges import expand
 from plasmatui.inventory.windows import DAYS
 from plasmatui.sim.machine.machine import Phase
@@ -33,7 +33,13 @@ SERVICES = ("chainfire", "iam")
 
 WORKER_SERVICES = ("prismnet",)
 
-HOUSEKEEPING = ((log_files, "QUIET_TICK"), (meter, "INTERVAL"), (standstill, "PACE"), (watch, "KEEP"), (boots, "LOOK"))
+HOUSEKEEPING = (
+    (log_files, "QUIET_TICK"),
+    (loop_meter, "INTERVAL"),
+    (suspension, "PACE"),
+    (boot_watch, "KEEP"),
+    (boot_tracker, "LOOK"),
+)
 """Intervals of a fraction of a second, which are half of an idle engine's work. No verdict depends on them."""
 
 

@@ -8,7 +8,7 @@ import shlex
 import time
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.engine.ports import ClientId
+from plasmatui.engine.interfaces import ClientId
 from plasmatui.engine.process.previous_engine import ALIVE_PACE
 from plasmatui.model.bmc import Device
 from plasmatui.model.operation import BootOrder, PowerOrder

@@ -13,8 +13,8 @@ from plasmatui.cli.orders import order as cli_order
 from plasmatui.model.operation import DecommissionOrder, ReprovisionOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Lifecycle
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.runner import Runner
-from plasmatui.operations.runner.work import NodeWork
 from plasmatui.sim.machine.machine import Machine
 
 EXIT_CODES = {0, 1, 2, 3, 4, 5, 130}

@@ -6,7 +6,7 @@ import contextlib
 import re
 import time
 
-from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.sim.machine.faults import CATALOGUE, FaultError
 from tests.support.walk.judge import before
 

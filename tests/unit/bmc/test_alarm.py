@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from plasmatui.bmc.alarm import Alarm
+from plasmatui.bmc.wakeup import Alarm
 
 
 async def test_an_alarm_ends_the_wait_until_it_is_cleared() -> None:

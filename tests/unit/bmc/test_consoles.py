@@ -12,9 +12,9 @@ from plasmatui.bmc import consoles
 from plasmatui.bmc.consoles import BmcLine, ConsoleKeeper
 from plasmatui.bmc.controller import Backoff, BmcError
 from plasmatui.bmc.fleet import Fleet
+from plasmatui.bmc.fleet_member import FleetOptions
 from plasmatui.bmc.ipmi import sol
 from plasmatui.bmc.ipmi.controller import IpmiController
-from plasmatui.bmc.member import FleetOptions
 from plasmatui.model.event import ConsoleChanged, Event
 from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import ConsoleStatus, Power, PowerAction

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.bmc import powering
+from plasmatui.bmc import power_cycle
 from plasmatui.bmc.controller import BmcError, BmcTarget
-from plasmatui.bmc.programs import ProgramPower, read_state
+from plasmatui.bmc.power_programs import ProgramPower, read_state
 from plasmatui.inventory.inventory import PowerCommands
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice, Device
@@ -86,7 +86,7 @@ def power(tmp_path: Path, **more: tuple[str, ...]) -> ProgramPower:
 
 
 async def test_orders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(powering, "OFF_POLL", 0.01)
+    monkeypatch.setattr(power_cycle, "OFF_POLL", 0.01)
     made = power(tmp_path)
     assert await made.power() is Power.OFF
     await made.order_power(PowerAction.ON)
@@ -119,7 +119,7 @@ async def test_what_there_is_no_program_for(tmp_path: Path) -> None:
 
 
 async def test_a_program_that_hangs_is_ended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("plasmatui.bmc.programs.LIMIT", 0.3)
+    monkeypatch.setattr("plasmatui.bmc.power_programs.LIMIT", 0.3)
     commands = PowerCommands(("sh", "-c", f"echo $$ > {tmp_path}/pid; sleep 60 & wait"), ("true",), ("true",))
     made = ProgramPower(BmcTarget("n1", "command", "", None, "", Secret()), commands)
     with pytest.raises(BmcError, match=r"sh was not done within 0.3 s"):

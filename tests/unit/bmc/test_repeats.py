@@ -3,7 +3,7 @@
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.powering import off_and_on
+from plasmatui.bmc.power_cycle import off_and_on
 from plasmatui.bmc.retries import change_setting, order_power
 from plasmatui.model.words import Power, PowerAction
 

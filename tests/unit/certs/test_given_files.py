@@ -20,7 +20,7 @@ from plasmatui.certs.files import in_secrets
 from plasmatui.certs.issue import IssueError, issue, make_plan
 from plasmatui.certs.read import CertificateError, leads_to, parse_pem, read_file
 from plasmatui.certs.sshkeys import public_line, read_key
-from plasmatui.checks.found import FAILED, OK, Found
+from plasmatui.checks.result import FAILED, OK, Found
 from plasmatui.checks.secrets import _certificates
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load

@@ -7,9 +7,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from plasmatui.checks import coming_back, run
-from plasmatui.checks.coming_back import Answer, System, Verdict, judge_hang, judge_panic, summary
-from plasmatui.checks.coming_back import after_panic as check_after_panic
+from plasmatui.checks import automatic_restart, checklist
+from plasmatui.checks.automatic_restart import Answer, System, Verdict, judge_hang, judge_panic, summary
+from plasmatui.checks.automatic_restart import after_panic as check_after_panic
 from plasmatui.cli.site.online import exit_code
 from plasmatui.model.command import Completed
 from plasmatui.remote.self_restart import parse_self_restart
@@ -104,8 +104,8 @@ async def test_check_that_gets_no_answer_leaves_the_exit_code(monkeypatch):
         answers.append(answer)
 
     context = SimpleNamespace(inventory=SimpleNamespace(nodes={}), close=lambda: asyncio.sleep(0))
-    monkeypatch.setitem(run.WORK, "after-hang", lambda _: asyncio.sleep(3600))
-    await run.run(context, ("after-hang",), tell)
+    monkeypatch.setitem(checklist.WORK, "after-hang", lambda _: asyncio.sleep(3600))
+    await checklist.run(context, ("after-hang",), tell)
     assert "did not finish" in answers[0].reason
     assert exit_code(answers) == 0
 
@@ -163,7 +163,7 @@ async def unlocking_of(monkeypatch, devices, **outputs):
         return [None if text is None else Completed(0, text.encode(), b"") for text in texts]
 
     monkeypatch.setattr(unlocking, "ask_apart", ask_apart)
-    return await ask_unlocking(None, coming_back.LUKS_LAYOUT)
+    return await ask_unlocking(None, automatic_restart.LUKS_LAYOUT)
 
 
 async def test_blank_machine_is_skipped_but_an_installed_one_that_is_off_is_not():

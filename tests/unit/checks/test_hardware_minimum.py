@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.checks import bios
-from plasmatui.checks.found import WARNING
+from plasmatui.checks.result import WARNING
 from plasmatui.inventory.loader import load
 
 

@@ -11,9 +11,9 @@ from typing import Any
 import httpx
 import pytest
 
-from plasmatui.checks import http, tftp, web
+from plasmatui.checks import http, http_client, tftp
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, SKIPPED, UNKNOWN, WARNING, Found, together
+from plasmatui.checks.result import FAILED, OK, SKIPPED, UNKNOWN, WARNING, Found, together
 from plasmatui.inventory.loader import load
 from tests.unit.checks.servers import BIOS, KERNEL, NETBOOT, Tftp, pe, serve_files
 
@@ -113,22 +113,22 @@ async def test_odd_servers_fail_the_check_and_no_more(raw: Any, tmp_path: Path, 
 
 async def test_a_server_that_sends_for_ever_is_cut_off(raw: Any) -> None:
     port = await raw(b"HTTP/1.1 200 OK\r\n\r\n" + b"x" * 5_000_000)
-    async with web.make_client() as client:
-        part = await web.first(client, f"http://127.0.0.1:{port}/")
-    assert (len(part.data), part.ranged, part.total) == (web.FIRST, False, None)
+    async with http_client.make_client() as client:
+        part = await http_client.first(client, f"http://127.0.0.1:{port}/")
+    assert (len(part.data), part.ranged, part.total) == (http_client.FIRST, False, None)
 
 
 async def test_a_silent_server_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(web, "LIMIT", httpx.Timeout(0.1))
+    monkeypatch.setattr(http_client, "LIMIT", httpx.Timeout(0.1))
 
     async def silent(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read()
         writer.close()
 
     server = await asyncio.start_server(silent, "127.0.0.1", 0)
-    async with web.make_client() as client:
-        with pytest.raises(web.WebError, match="no answer in time"):
-            await web.head(client, f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/")
+    async with http_client.make_client() as client:
+        with pytest.raises(http_client.WebError, match="no answer in time"):
+            await http_client.head(client, f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/")
     server.close()
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from plasmatui.checks import tftp
-from plasmatui.checks.found import FAILED, WARNING, Found
+from plasmatui.checks.result import FAILED, WARNING, Found
 
 
 async def test_a_loader_that_cannot_be_read_whole_is_not_called_good(monkeypatch) -> None:

@@ -12,7 +12,7 @@ import pytest
 
 from plasmatui.checks import certificates, cluster, host, http, systems
 from plasmatui.checks.context import Context
-from plasmatui.checks.found import FAILED, OK, SKIPPED, WARNING
+from plasmatui.checks.result import FAILED, OK, SKIPPED, WARNING
 from plasmatui.cluster.clients import Answer, ClusterClients, refusal
 from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.etcd.changes import peer_url
@@ -74,7 +74,7 @@ async def test_host_key_of_a_node_without_an_address(context, monkeypatch, insta
     with monkeypatch.context() as patch:
         patch.setattr(context, "hosts", lambda: SimpleNamespace(target=target))
         patch.setattr(Context, "installed", lambda *_: installed)
-        patch.setattr("plasmatui.remote.knownhosts.default_known_hosts", lambda _: ())
+        patch.setattr("plasmatui.remote.known_hosts.default_known_hosts", lambda _: ())
         assert (await systems.host_keys(context)).state is state
 
 

@@ -14,7 +14,7 @@ from plasmatui.cli.main import cli, run
 from plasmatui.model.catalogue import entries
 from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.model.signs import SIGNS
-from plasmatui.nix.failrules import all_rules
+from plasmatui.nix.failure_rules import all_rules
 from plasmatui.watch.rules import remedies
 
 ROOT = Path(__file__).parents[3]

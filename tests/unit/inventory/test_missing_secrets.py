@@ -12,8 +12,8 @@ from plasmatui.inventory.loader import load
 from plasmatui.inventory.masked import mask_all
 from plasmatui.inventory.report import check
 from plasmatui.inventory.secrets import Secret, SecretError
-from plasmatui.nix.extrafiles import HOST_KEY, SecretsError, inspect, with_host_key
-from plasmatui.nix.keyplaces import KeyPlaces
+from plasmatui.nix.extra_files import HOST_KEY, SecretsError, inspect, with_host_key
+from plasmatui.nix.key_paths import KeyPlaces
 from plasmatui.offline.console_password import CONSOLE_PASSWORD
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import _write_console_password

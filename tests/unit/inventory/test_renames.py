@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.engine.identity.folders import Owners, move_folders
+from plasmatui.engine.identity.folder_moves import Owners, move_folders
 from plasmatui.inventory.loader import load, read
 from plasmatui.inventory.renames import Machine, identify, machines_of, new_names
 from tests.support.tables import table

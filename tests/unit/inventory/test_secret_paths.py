@@ -6,8 +6,8 @@ import pytest
 
 from plasmatui.inventory.exposure import exposed_files, exposure
 from plasmatui.inventory.loader import load
-from plasmatui.nix.extrafiles import inspect, with_host_key
-from plasmatui.nix.keyplaces import KeyPlaces
+from plasmatui.nix.extra_files import inspect, with_host_key
+from plasmatui.nix.key_paths import KeyPlaces
 from plasmatui.paths import config_dir
 from plasmatui.setup.files import Files
 

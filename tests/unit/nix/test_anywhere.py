@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from plasmatui.model.command import CommandError
-from plasmatui.nix.anywhere import (
+from plasmatui.nix.nixos_anywhere import (
     CACHES_ARGV,
     DESTROYS,
     Features,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.nix.bootentries import READ_ARGV, BootEntry, find_entry, parse_files, parse_list
+from plasmatui.nix.boot_entries import READ_ARGV, BootEntry, find_entry, parse_files, parse_list
 
 STORE = "/nix/store/abc-nixos-system-n1"
 

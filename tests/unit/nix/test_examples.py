@@ -2,8 +2,8 @@
 
 import pytest
 
-from plasmatui.nix import ending
-from plasmatui.nix.failrules import rules_by_file
+from plasmatui.nix import output_tail
+from plasmatui.nix.failure_rules import rules_by_file
 from plasmatui.nix.failures import _by_rules, explain, lines_of
 from plasmatui.nix.rules.rule import Place
 
@@ -13,7 +13,7 @@ RULES = {f"{name}-{index}": rule for name, rules in rules_by_file().items() for 
 @pytest.mark.parametrize("rule", RULES.values(), ids=RULES)
 def test_example_is_explained_by_its_rule_and_by_no_earlier_one(rule):
     assert any(
-        explain(1, rule.example, place) == _by_rules(ending.read(lines_of(rule.example), place), [rule])
+        explain(1, rule.example, place) == _by_rules(output_tail.read(lines_of(rule.example), place), [rule])
         for place in rule.places or Place
     )
     assert rule.remedy == "" or rule.remedy.endswith(".")

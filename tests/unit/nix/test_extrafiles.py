@@ -13,9 +13,9 @@ import pytest
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
-from plasmatui.nix.extrafiles import SecretsError, build, inspect, with_host_key
+from plasmatui.nix.extra_files import SecretsError, build, inspect, with_host_key
 from plasmatui.nix.job import remove_all
-from plasmatui.nix.keyplaces import KeyPlaces
+from plasmatui.nix.key_paths import KeyPlaces
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.words import Stage
-from plasmatui.nix.failrules import all_rules
+from plasmatui.nix.failure_rules import all_rules
 from plasmatui.nix.failures import explain, find, lines_of
-from plasmatui.nix.jsonlog import BuildLog
+from plasmatui.nix.json_log import BuildLog
 from plasmatui.text import is_clean
 from tests.unit.nix import recorded
 

@@ -7,9 +7,9 @@ import pytest
 
 from plasmatui.model.system import Mark
 from plasmatui.nix import grub
-from plasmatui.nix.fallback import fallback_entries, system_of_entry
-from plasmatui.nix.history import Entry
-from plasmatui.nix.loader import Kind, loses_entry, parse_loader
+from plasmatui.nix.boot_loader import Kind, loses_entry, parse_loader
+from plasmatui.nix.fallback_entries import fallback_entries, system_of_entry
+from plasmatui.nix.system_history import Entry
 from tests.unit.nix.test_loader import entry
 
 HEADER = """

@@ -1,8 +1,8 @@
 import pytest
 
 from plasmatui.model.facts import SystemFacts, SystemKind
-from plasmatui.nix import history
-from plasmatui.nix.history import MARKS, PROFILES
+from plasmatui.nix import system_history
+from plasmatui.nix.system_history import MARKS, PROFILES
 
 
 def previous(generations, runs, boots=None, marks=(), comin=()):
@@ -12,9 +12,9 @@ def previous(generations, runs, boots=None, marks=(), comin=()):
         f"{PROFILES}/system-profiles/comin-{n}-link": (at, f"/nix/store/{s}") for n, (s, at) in enumerate(comin, 1)
     }
     links |= {f"{MARKS}/{system}": (at, word) for system, word, at in marks}
-    known = history.entries(links, {path: target for path, (_, target) in links.items()})
+    known = system_history.entries(links, {path: target for path, (_, target) in links.items()})
     facts = SystemFacts(0.0, SystemKind.NIXOS, base=f"/nix/store/{runs}", next=f"/nix/store/{boots or runs}")
-    found = history.previous(known, facts)
+    found = system_history.previous(known, facts)
     return found and found.system.removeprefix("/nix/store/")
 
 

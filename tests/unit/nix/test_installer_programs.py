@@ -7,7 +7,7 @@ import pytest
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.installer_programs import PROGRAMS_ARGV, REQUIRED, parse_missing
-from plasmatui.operations.install.programs import check_programs, kexec_warnings
+from plasmatui.operations.install.installer_programs import check_programs, kexec_warnings
 from tests.lab.node.programs import packages_of, programs_of
 
 

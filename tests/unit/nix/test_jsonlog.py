@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from plasmatui.nix.jsonlog import MOST_ACTIVITIES, BuildLog, BuildProgress
+from plasmatui.nix.json_log import MOST_ACTIVITIES, BuildLog, BuildProgress
 from plasmatui.text import is_clean
 from tests.unit.nix import recorded
 

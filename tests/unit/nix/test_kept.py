@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.nix.disks.disks import Disk
-from plasmatui.nix.disks.kept import objection
+from plasmatui.nix.disks.kept_disks import objection
 from plasmatui.nix.disks.layout import Part
 
 WHOLE = Part("disk", content=Part("filesystem", format="xfs"))

@@ -12,9 +12,9 @@ import pytest
 
 import plasmatui.flake
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
-from plasmatui.nix.disks.diskscript import asks, keys_in
+from plasmatui.nix.disks.disk_script import asks, keys_in
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.disks.room import shortage
+from plasmatui.nix.disks.layout_fit import shortage
 from plasmatui.nix.flake import Location
 
 TEMPLATES = Path(plasmatui.flake.__file__).parent / "templates" / "disko"

@@ -6,8 +6,8 @@ import subprocess
 import pytest
 
 from plasmatui.nix import grub
-from plasmatui.nix.history import Entry
-from plasmatui.nix.loader import Kind, Trial, must_be_added, no_way_back, parse_loader
+from plasmatui.nix.boot_loader import Kind, Trial, must_be_added, no_way_back, parse_loader
+from plasmatui.nix.system_history import Entry
 
 OLD, REJECTED, NEW = (f"/nix/store/{name}" for name in ("old", "rejected", "new"))
 BEFORE, WRITTEN = Trial(1, (OLD,)), Trial(1, (OLD,), written=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.model.command import Completed
-from plasmatui.nix.mirrors import DiskNames, parse_btrfs, parse_md
+from plasmatui.nix.raid_status import DiskNames, parse_btrfs, parse_md
 from plasmatui.storage.zfs import parse_pools, parse_zfs
 
 WHOLE = """\

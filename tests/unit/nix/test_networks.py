@@ -9,11 +9,11 @@ import pytest
 
 from plasmatui.model.node import Node
 from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.configured_nics import APPLY, CardMatch, Networks
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.hardware import parse_hardware
-from plasmatui.nix.networks import APPLY, CardMatch, Networks
-from plasmatui.operations.install.reachable import check_card
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.install.reachable_nic import check_card
+from plasmatui.operations.runner.errors import NodeFailedError
 
 A, B, C = (f"52:54:00:00:00:0{letter}" for letter in "abc")
 HARDWARE = parse_hardware(

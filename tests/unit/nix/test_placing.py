@@ -13,10 +13,10 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from plasmatui.inventory.loader import load
-from plasmatui.nix.extrafiles import SecretsError, build, inspect, with_host_key
-from plasmatui.nix.keyplaces import read_places
+from plasmatui.nix.extra_files import SecretsError, build, inspect, with_host_key
+from plasmatui.nix.key_paths import read_places
 from plasmatui.nix.recipients import opens, recipients_of
-from plasmatui.nix.sitefiles import site_files
+from plasmatui.nix.site_files import site_files
 
 KEY = "/etc/ssh/ssh_host_ed25519_key"
 SSHD = {"services.openssh.hostKeys.*.path": [f"/persist{KEY}"], "services.openssh.hostKeys.*.type": ["ed25519"]}

@@ -16,7 +16,7 @@ from plasmatui.nix.reachability import Access, exposures, obstacles, why_not_tri
 from plasmatui.nix.reproduced_network import reproduce
 from plasmatui.nix.running_network import parse_network
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.install.same_address import Connection, kexec_notes
+from plasmatui.operations.install.lockout_check import Connection, kexec_notes
 from tests.support.rented import unit_texts
 
 A, B = "52:54:00:12:34:56", "52:54:00:12:34:57"

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.nix import tools
+from plasmatui.nix.evaluation_queue import BYTES_EACH, Turns, free_memory
 from plasmatui.nix.programs import Ran
-from plasmatui.nix.turns import BYTES_EACH, Turns, free_memory
 
 pytestmark = pytest.mark.simulated_time
 

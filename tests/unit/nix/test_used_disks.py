@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from plasmatui.nix.disks.clearing import clear_arguments
 from plasmatui.nix.disks.disks import Disk, parse_disks
-from plasmatui.nix.disks.groups import disks_in_arguments, group_clashes
 from plasmatui.nix.disks.layout import Layout
+from plasmatui.nix.disks.volume_groups import disks_in_arguments, group_clashes
 from plasmatui.operations.install.disks import check_other_disks
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 
 LINES = (Path(__file__).parent / "captures/used-disks.jsonl").read_text().splitlines()
 ROWS = {row["case"]: row for row in map(json.loads, LINES)}

@@ -10,13 +10,13 @@ import pytest
 from plasmatui.journal.released_steps import upgraded
 from plasmatui.model.operation import NodeRecord, StepRecord
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations.members.gate import remember_health
-from plasmatui.operations.members.verdict import NodeHealth
-from plasmatui.operations.update.change import Start
-from plasmatui.operations.update.go_back import Reason
-from plasmatui.operations.update.method import OldSystem
-from plasmatui.operations.update.reboots import Need
-from plasmatui.operations.update.rollback import Chosen
+from plasmatui.operations.health_gate.gate import remember_health
+from plasmatui.operations.health_gate.verdict import NodeHealth
+from plasmatui.operations.rollback.automatic_rollback import Reason
+from plasmatui.operations.rollback.rollback import Chosen
+from plasmatui.operations.update.change_method import OldSystem
+from plasmatui.operations.update.change_system import Start
+from plasmatui.operations.update.trial_reboot import Need
 
 OLD, NEW, GPU = "/nix/store/a-old", "/nix/store/b-new", "/nix/store/c-gpu"
 

@@ -10,9 +10,9 @@ from plasmatui.cluster.raft import NEVER_STARTED
 from plasmatui.cluster.services import Shown
 from plasmatui.model.step import Effect, Step
 from plasmatui.operations.backup import node_data
+from plasmatui.operations.drain import drain, workloads
 from plasmatui.operations.etcd import joining
-from plasmatui.operations.members import drain, workloads
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.workloads.guard import Leaving, leaving
 
 pytestmark = pytest.mark.simulated_time

@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.model.order import BaseOrder, settings
 from plasmatui.model.orders import ORDERS
-from plasmatui.operations.kinds import kind_for
+from plasmatui.operations.kind_registry import kind_for
 
 TAKEN = {"y", "n", "v", "L", "="}
 """Letters that mean something in every dialog of an order."""

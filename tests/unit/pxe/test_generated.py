@@ -14,7 +14,7 @@ from plasmatui.flake.generated import REPLACED, files_to_install, generate_again
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import ProvisionOrder, UpdateOrder
 from plasmatui.model.system import EditConflictError
-from plasmatui.operations.runner.locking import locked
+from plasmatui.operations.runner.flake_locking import locked
 from plasmatui.pxe.render.files import MANIFEST
 from tests.support.released_flakes import released_site, replace_in
 

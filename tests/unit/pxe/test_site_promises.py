@@ -6,7 +6,7 @@ import pytest
 
 from plasmatui.flake.generated import files_of
 from plasmatui.inventory.loader import load
-from plasmatui.operations.power.learning import Learner
+from plasmatui.operations.power.address_learning import Learner
 from plasmatui.pxe.rpc.store import GROUPS, StoreError, path_of
 
 SITE = """\

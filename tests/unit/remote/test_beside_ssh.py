@@ -11,7 +11,7 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
-from plasmatui.remote import opener
+from plasmatui.remote import connecting
 from plasmatui.remote.hosts import Hosts
 from tests.unit.remote.opensshd import SSHD, OpenSshd
 
@@ -179,7 +179,7 @@ async def test_the_key_of_the_inventory_is_offered_first(lab, script):
     [("cp ca.pub revoked", ""), ("cp host_key.pub revoked", "is revoked"), (f"{CERTIFIED}; touch revoked", "asyncssh")],
 )
 async def test_revoked_keys_are_refused_also_if_asyncssh_renames_its_check(lab, monkeypatch, script, why):
-    monkeypatch.setattr("plasmatui.remote.judge._CHECK", "renamed")
+    monkeypatch.setattr("plasmatui.remote.host_key_check._CHECK", "renamed")
     await lab.start(script, REVOKED)
     refusal = await lab.refusal()
     assert (why in refusal, bool(refusal)) == (True, bool(why))
@@ -187,12 +187,12 @@ async def test_revoked_keys_are_refused_also_if_asyncssh_renames_its_check(lab, 
 
 async def test_another_key_for_the_ip_address_refuses_with_check_host_ip(lab, monkeypatch):
     """ssh cannot be asked here: it does not check loopback addresses."""
-    by_tcp = opener.by_tcp
+    by_tcp = connecting.by_tcp
 
     async def from_afar(*place):
         return dataclasses.replace(await by_tcp(*place), peer="192.0.2.1")
 
-    monkeypatch.setattr(opener, "by_tcp", from_afar)
+    monkeypatch.setattr(connecting, "by_tcp", from_afar)
     await lab.start(f'echo "[192.0.2.1]:{lab.server.port} $(cat ca.pub)" >>known', f"{KEY}\nCheckHostIP yes")
     assert "(CheckHostIP)" in await lab.refusal()
 

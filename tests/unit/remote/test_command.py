@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.remote.command import ssh_command
+from plasmatui.remote.ssh_command import ssh_command
 from plasmatui.remote.target import Role, Target
 from tests.unit.remote.opensshd import SSHD, OpenSshd
 

@@ -15,12 +15,12 @@ import pytest
 from plasmatui.inventory.inventory import Ssh, SshEntry
 from plasmatui.model.command import CommandError
 from plasmatui.model.node import Node
+from plasmatui.remote.connection_errors import ConnectError, Why
 from plasmatui.remote.connections import AT_ONCE
-from plasmatui.remote.failures import ConnectError, Why
-from plasmatui.remote.hostkeys import Fingerprint, fingerprint_of
+from plasmatui.remote.console_fingerprints import Fingerprint, fingerprint_of
+from plasmatui.remote.host_key_policy import AcceptNew, Pinned, Trust
 from plasmatui.remote.hosts import Hosts
 from plasmatui.remote.target import Role, target_of
-from plasmatui.remote.trust import AcceptNew, Pinned, Trust
 from tests.unit.remote.opensshd import SSHD, OpenSshd, free_port
 from tests.unit.remote.rig import Rig, another_key, inventory, public_key
 

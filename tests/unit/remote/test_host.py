@@ -127,7 +127,7 @@ async def test_the_wait_for_a_channel_does_not_count_for_the_program(rig: Rig, m
     os.kill(pid, 15)
     assert (await short).out == b"on\n"
     await long
-    monkeypatch.setattr("plasmatui.remote.link.CHANNEL_LIMIT", 0.1)
+    monkeypatch.setattr("plasmatui.remote.shared_connection.CHANNEL_LIMIT", 0.1)
     long, pid = await started(host, WAITS)
     with pytest.raises(CommandError, match=r"node01: true was not started: 1 other programs ran there for 0.1 s"):
         await host.run(["true"], limit=0.1)

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.remote.hostkeys import MOST, Fingerprint, fingerprint_of, fingerprints
+from plasmatui.remote.console_fingerprints import MOST, Fingerprint, fingerprint_of, fingerprints
 from plasmatui.text import clean_line
 
 KEYS = [

@@ -3,8 +3,8 @@
 import asyncssh
 import pytest
 
-from plasmatui.remote.keyrules import Presented, forbidden
-from plasmatui.remote.sshconfig import KeyRules
+from plasmatui.remote.host_key_settings import Presented, forbidden
+from plasmatui.remote.ssh_config import KeyRules
 
 HOST, AUTHORITY, OTHER = (asyncssh.generate_private_key("ssh-ed25519") for _ in range(3))
 CERTIFICATE = AUTHORITY.generate_host_certificate(HOST, "n1")

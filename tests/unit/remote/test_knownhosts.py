@@ -11,7 +11,7 @@ import pytest
 
 from plasmatui.model.command import CommandError
 from plasmatui.remote.installed_keys import HostKeyFile
-from plasmatui.remote.knownhosts import KnownHosts
+from plasmatui.remote.known_hosts import KnownHosts
 from tests.unit.remote.rig import another_key
 
 A, B, C = another_key(), another_key("ecdsa-sha2-nistp256"), another_key()

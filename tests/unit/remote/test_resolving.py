@@ -13,10 +13,10 @@ import pytest
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
-from plasmatui.remote import sshconfig, waiting
-from plasmatui.remote.command import ssh_command
-from plasmatui.remote.failures import ConnectError, Why
+from plasmatui.remote import ssh_config, waiting
+from plasmatui.remote.connection_errors import ConnectError, Why
 from plasmatui.remote.hosts import Hosts
+from plasmatui.remote.ssh_command import ssh_command
 from plasmatui.remote.target import Role
 from tests.unit.remote.opensshd import SSHD, OpenSshd
 from tests.unit.remote.rig import another_key
@@ -107,8 +107,8 @@ async def test_jump_hosts_in_a_loop_are_refused(site):
 
 
 async def test_ssh_is_asked_once_and_again_after_an_included_file_changed(site, tmp_path, monkeypatch):
-    asked, ask = [], sshconfig._ask
-    monkeypatch.setattr(sshconfig, "_ask", lambda argv: asked.append(argv[-1]) or ask(argv))
+    asked, ask = [], ssh_config._ask
+    monkeypatch.setattr(ssh_config, "_ask", lambda argv: asked.append(argv[-1]) or ask(argv))
     (tmp_path / "more").write_text("Compression yes\n")
     hosts = site(f"Include {tmp_path}/more\n", "{ssh: {address: web}}")
     assert (await hosts.target("n1", Role.SYSTEM)).port == 22

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from plasmatui.remote.taker import HIGH
+from plasmatui.remote.output_stream import HIGH
 from tests.unit.remote.rig import Rig
 
 SIZE = 12_000_000

@@ -2,7 +2,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from plasmatui.operations.members import service_units
+from plasmatui.operations.recover import service_units
 from plasmatui.remote.units import Unit, Units, is_ignored, parse_units
 
 SHOWN = b"""starting

@@ -9,7 +9,7 @@ import pytest
 
 from plasmatui.model.command import CommandError, CommandFailedError
 from plasmatui.remote import waiting
-from plasmatui.remote.failures import ConnectError, Why
+from plasmatui.remote.connection_errors import ConnectError, Why
 from plasmatui.remote.waiting import Try, wait_down, wait_up
 from tests.unit.remote.opensshd import SSHD
 from tests.unit.remote.rig import Rig

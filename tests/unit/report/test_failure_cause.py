@@ -8,8 +8,8 @@ from plasmatui.model.judgement import judge
 from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.node import PowerState
 from plasmatui.model.words import Power
+from plasmatui.report.alert_message import Subject, problem_lines
 from plasmatui.report.failure_cause import aftermaths
-from plasmatui.report.message import Subject, problem_lines
 from plasmatui.report.next_steps import Situation
 from plasmatui.report.problems import Source, problems
 from tests.support.states import failure, finding, node

@@ -5,8 +5,8 @@ from msgspec.structs import replace
 
 from plasmatui.cluster.result import ServiceHealth
 from plasmatui.engine.health.disk_faults import SMART, reading_of
-from plasmatui.engine.health.facts import service_findings
 from plasmatui.engine.health.part_faults import KnownDisk, NodeParts, findings_of, with_reading
+from plasmatui.engine.health.service_states import service_findings
 from plasmatui.model.consequences import Consequences, Reboot
 from plasmatui.model.diagnosis import Cause
 from plasmatui.model.disk_health import DiskCondition, DiskHealth
@@ -20,14 +20,14 @@ from plasmatui.model.operation import NodePlan, Pace, Plan, RecoverOrder
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.repairs import DOWN
 from plasmatui.model.words import Health
-from plasmatui.nix.mirrors import DiskNames, parse_btrfs, parse_md
-from plasmatui.report.brief import brief_lines
+from plasmatui.nix.raid_status import DiskNames, parse_btrfs, parse_md
 from plasmatui.report.fault_text import below_fault, fault_text
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.merged_steps import merged
 from plasmatui.report.operation_steps import basis_of
+from plasmatui.report.plan_summary import brief_lines
 from plasmatui.report.problems import problems
-from plasmatui.report.treatments import treatment_of
+from plasmatui.report.repair_steps import treatment_of
 from plasmatui.storage.disk_contents import Contents
 from plasmatui.storage.zfs import parse_zfs
 from tests.support.states import STOPPED, failure, node

@@ -31,7 +31,7 @@ from plasmatui.model.units_down import UnitsDown
 from plasmatui.model.why_off import OffReason, WhyOff
 from plasmatui.model.words import BmcStatus, Lifecycle, OperationState, Power, Stage
 from plasmatui.report import next_steps
-from plasmatui.report.advice import step_json, step_text
+from plasmatui.report.next_step_text import step_json, step_text
 from plasmatui.report.next_steps import Situation
 from plasmatui.report.operation_steps import error_on, while_running
 from tests.support.states import BOOTED, DEAD_BMC, FAILED_IAM, IN_INSTALLER, LOST_MAINS, OFF, STOPPED, group, node

@@ -8,7 +8,7 @@ from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, P
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.report.operation import foremost
-from plasmatui.report.usual import slow
+from plasmatui.report.overdue import slow
 
 
 def at(node: str, effect: Effect) -> NodeRecord:

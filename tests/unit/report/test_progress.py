@@ -14,8 +14,8 @@ from plasmatui.model.words import StepResult
 from plasmatui.report.conditions import works
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.node import system_words
+from plasmatui.report.node_summary import standing
 from plasmatui.report.pipeline import time_left
-from plasmatui.report.standing import standing
 from tests.ui.fake import NOW
 from tests.ui.pipelines import INSTALL, UPDATE, in_waves, operation, row, with_phases
 

@@ -12,7 +12,7 @@ from plasmatui.model.life_signs import LifeSigns, Passphrase
 from plasmatui.model.node import Finding
 from plasmatui.model.parts import ZFS, Defect, Part, PartKind
 from plasmatui.model.words import Severity
-from plasmatui.remote.failures import AgentGoneError, ConnectError, Why, login_defect
+from plasmatui.remote.connection_errors import AgentGoneError, ConnectError, Why, login_defect
 from plasmatui.report.faults import explained, fault_words, faults_to_show, headlines
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.next_steps import Situation

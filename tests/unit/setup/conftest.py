@@ -12,7 +12,7 @@ import click
 import pytest
 
 from plasmatui.base.cards import Card
-from plasmatui.bmc.protocols import RedfishService
+from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.cli.main import run
 from plasmatui.offline.discovery import Found
 from plasmatui.paths import config_dir

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.bmc.programs import read_state
+from plasmatui.bmc.power_programs import read_state
 from plasmatui.inventory.inventory import Pxe
 from plasmatui.inventory.loader import load
 from plasmatui.model.words import Power

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.bmc.protocols import RedfishService
+from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.inventory.loader import load
 from plasmatui.offline.discovery import Found
 from plasmatui.pxe.addresses import own_address

@@ -19,9 +19,9 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.words import PowerAction
-from plasmatui.nix import bootentries, generations, switching, trials
-from plasmatui.nix.anywhere import parse_installer
+from plasmatui.nix import boot_entries, generations, switching, trials
 from plasmatui.nix.disks import disks
+from plasmatui.nix.nixos_anywhere import parse_installer
 from plasmatui.remote.facts import FACTS_ARGV, parse_facts
 from plasmatui.remote.hosts import Hosts
 from plasmatui.setup import servers
@@ -276,7 +276,7 @@ async def test_a_one_shot_entry_of_the_boot_menu(rack: Rack, node: Remote) -> No
     machine = rack.machines["node01"]
     system = machine.system
     assert system is not None
-    done = await node(*bootentries.once_argv("nixos-generation-2.conf"))
+    done = await node(*boot_entries.once_argv("nixos-generation-2.conf"))
     assert (done.code, system.oneshot) == ((0, 2) if machine.identity.uefi else (1, None))
 
 

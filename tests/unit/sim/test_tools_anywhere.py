@@ -13,13 +13,13 @@ import pytest
 from plasmatui.inventory.loader import load
 from plasmatui.model.bmc import Device
 from plasmatui.model.words import PowerAction, Stage
-from plasmatui.nix import extrafiles, failures
+from plasmatui.nix import extra_files, failures
 from plasmatui.nix import flake as questions
-from plasmatui.nix.anywhere import Features, Installation, Phase, parse_help, phase_argv
+from plasmatui.nix.nixos_anywhere import Features, Installation, Phase, parse_help, phase_argv
 from plasmatui.nix.progress import AnywhereProgress
-from plasmatui.remote.opener import Route
+from plasmatui.remote.connecting import Route
+from plasmatui.remote.ssh_wrapper import write_wrapper
 from plasmatui.remote.target import Role, Target
-from plasmatui.remote.wrapper import write_wrapper
 from plasmatui.sim import toyflake
 from plasmatui.sim.machine.machine import Machine
 from plasmatui.sim.rack import Rack, RackOptions
@@ -91,7 +91,7 @@ async def test_an_installation_by_phases_as_the_product_calls_it(rack: Rack, mac
         "nixos-anywhere", features, sshd.address, built.script, built.toplevel, key=inventory.ssh.key, port=sshd.port,
         json_log=str(tmp_path / "log.json"),
     )  # fmt: skip
-    tree = extrafiles.build(extrafiles.inspect("node02", inventory), tmp_path)
+    tree = extra_files.build(extra_files.inspect("node02", inventory), tmp_path)
     assert tree is not None
     reached = []
     for phase, files in ((Phase.DISKO, ""), (Phase.INSTALL, str(tree.path)), (Phase.REBOOT, "")):

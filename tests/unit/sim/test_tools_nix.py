@@ -12,7 +12,7 @@ from plasmatui.nix import derivations, switching
 from plasmatui.nix import flake as questions
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.flake import Location
-from plasmatui.nix.jsonlog import BuildLog
+from plasmatui.nix.json_log import BuildLog
 from plasmatui.nix.tools import parse_version
 from plasmatui.sim import toyflake
 from plasmatui.sim.rack import Rack, RackOptions

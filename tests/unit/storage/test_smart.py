@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.disk_health import DiskHealth
-from plasmatui.nix.mirrors import md_without
+from plasmatui.nix.raid_status import md_without
 from plasmatui.storage import disk_contents
 from plasmatui.storage.smart import Answer, Device, ask_disks, parse_scan, report_of, why_unreadable, why_unusable
 from plasmatui.storage.zfs import pool_survives

@@ -8,10 +8,10 @@ import pytest
 
 from plasmatui.base import masking
 from plasmatui.engine.bundle.diagnostics import _without_unknown_arguments
-from plasmatui.engine.bundle.own_output import OUTPUT_WITHHELD, without_arguments, without_own_lines
 from plasmatui.engine.bundle.public_fields import public_json, unlisted_fields
-from plasmatui.engine.trace import quotations
-from plasmatui.engine.trace.keeper import TraceKeeper
+from plasmatui.engine.bundle.user_output import OUTPUT_WITHHELD, without_arguments, without_own_lines
+from plasmatui.engine.trace import private_texts
+from plasmatui.engine.trace.recent_exchanges import TraceKeeper
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import EventLine
 from plasmatui.model.exchange import Exchange
@@ -89,9 +89,9 @@ async def test_quotations_outlive_the_engine(tmp_path, monkeypatch):
     masking.add("known-one")
     line = private.command(("plug", "known-one", *PLUG))
     await keeper.close()
-    assert "known-one" not in (paths.state / quotations.QUOTATIONS_FILE).read_text()
+    assert "known-one" not in (paths.state / private_texts.QUOTATIONS_FILE).read_text()
     monkeypatch.setattr(private, "_known", private._Known())
-    assert quotations.load(paths.state) == keeper.known_since
+    assert private_texts.load(paths.state) == keeper.known_since
     assert "hunter2" not in private.withhold(line)
 
 

@@ -9,14 +9,14 @@ import pytest
 from plasmatui.base import masking
 from plasmatui.engine.bundle.stacks import stack_traces
 from plasmatui.engine.trace.buffer import Buffer, size_of
-from plasmatui.engine.trace.keeper import TraceKeeper
-from plasmatui.engine.trace.masked import exchange_of
+from plasmatui.engine.trace.masking import exchange_of
+from plasmatui.engine.trace.recent_exchanges import TraceKeeper
 from plasmatui.model.access import role_of_request
 from plasmatui.model.exchange import AskTrace, FollowTrace
 from plasmatui.model.words import Role
 from plasmatui.nix.disks.disks import LSBLK_ARGV
 from plasmatui.nix.hardware import HARDWARE_ARGV
-from plasmatui.nix.mirrors import MD_ARGV
+from plasmatui.nix.raid_status import MD_ARGV
 from plasmatui.nix.running_network import NETWORK_ARGV
 from plasmatui.paths import engine_paths
 from plasmatui.remote.facts import FACTS_ARGV

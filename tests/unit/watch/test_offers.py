@@ -11,7 +11,7 @@ from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.model.event import FindingCleared
 from plasmatui.model.node import Node
 from plasmatui.operations.power import firewall
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.errors import NodeFailedError
 from plasmatui.watch.offers import BootOffers
 from plasmatui.watch.parsers.dnsmasq import DnsmasqParser
 

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.engine.trace.masked import exchange_of
+from plasmatui.engine.trace.masking import exchange_of
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.words import Power
 from plasmatui.trace import files, recording

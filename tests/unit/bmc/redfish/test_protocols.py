@@ -7,7 +7,7 @@ import ssl
 
 import pytest
 
-from plasmatui.bmc import protocols
+from plasmatui.bmc import protocol_detection
 from plasmatui.bmc.controller import BmcTarget
 from plasmatui.inventory.secrets import Secret
 from plasmatui.sim.rack import Rack, RackOptions
@@ -19,8 +19,8 @@ def target(driver: str, port: int) -> BmcTarget:
 
 
 async def test_an_ipmi_node_whose_bmc_speaks_redfish(stub: Stub, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(protocols.DEFAULT_BMC_PORTS, "redfish", stub.port)
-    assert await protocols.other_keys(target("ipmi", 623)) == "driver: redfish"
+    monkeypatch.setitem(protocol_detection.DEFAULT_BMC_PORTS, "redfish", stub.port)
+    assert await protocol_detection.other_keys(target("ipmi", 623)) == "driver: redfish"
     assert [request.method for request in stub.asked] == ["GET"]
 
 
@@ -31,7 +31,9 @@ async def test_a_redfish_node_that_speaks_old_tls(stub: Stub, certificate: Certi
     context.set_ciphers("ECDHE-ECDSA-AES128-SHA")
     server = await asyncio.start_server(stub.serve, "127.0.0.1", 0, ssl=context)
     async with server:
-        assert await protocols.other_keys(target("redfish", server.sockets[0].getsockname()[1])) == "tls: legacy"
+        assert (
+            await protocol_detection.other_keys(target("redfish", server.sockets[0].getsockname()[1])) == "tls: legacy"
+        )
 
 
 async def test_a_redfish_node_that_speaks_no_tls() -> None:
@@ -42,16 +44,18 @@ async def test_a_redfish_node_that_speaks_no_tls() -> None:
 
     server = await asyncio.start_server(plain, "127.0.0.1", 0)
     async with server:
-        assert await protocols.other_keys(target("redfish", server.sockets[0].getsockname()[1])) == "tls: false"
+        assert (
+            await protocol_detection.other_keys(target("redfish", server.sockets[0].getsockname()[1])) == "tls: false"
+        )
 
 
 async def test_a_redfish_node_whose_bmc_speaks_ipmi(monkeypatch: pytest.MonkeyPatch, unused_tcp_port: int) -> None:
     async with Rack(RackOptions(nodes=1)) as rack:
         entry = rack.nodes["node01"].entry
-        assert await protocols.ipmi(entry.address, entry.port)
-    monkeypatch.setattr(protocols, "LIMIT", 0.2)
-    assert not await protocols.ipmi(entry.address, entry.port)
-    assert await protocols.other_keys(target("redfish", unused_tcp_port)) == ""
+        assert await protocol_detection.ipmi(entry.address, entry.port)
+    monkeypatch.setattr(protocol_detection, "LIMIT", 0.2)
+    assert not await protocol_detection.ipmi(entry.address, entry.port)
+    assert await protocol_detection.other_keys(target("redfish", unused_tcp_port)) == ""
 
 
 async def test_a_bmc_whose_console_comes_over_ssh(monkeypatch: pytest.MonkeyPatch, unused_tcp_port: int) -> None:
@@ -59,11 +63,11 @@ async def test_a_bmc_whose_console_comes_over_ssh(monkeypatch: pytest.MonkeyPatc
         writer.write(b"SSH-2.0-dropbear\r\n")
         await reader.read()
 
-    monkeypatch.setattr(protocols, "DEFAULT_SSH_PORT", unused_tcp_port)
-    monkeypatch.setattr(protocols, "_CONSOLE_PORT", unused_tcp_port)
-    assert await protocols.console_key("127.0.0.1") == ""
+    monkeypatch.setattr(protocol_detection, "DEFAULT_SSH_PORT", unused_tcp_port)
+    monkeypatch.setattr(protocol_detection, "_CONSOLE_PORT", unused_tcp_port)
+    assert await protocol_detection.console_key("127.0.0.1") == ""
     server = await asyncio.start_server(greet, "127.0.0.1", unused_tcp_port)
     async with server:
-        assert await protocols.console_key("127.0.0.1") == f"console: {{ssh: bmc, port: {unused_tcp_port}}}"
-        monkeypatch.setattr(protocols, "_CONSOLE_PORT", 1)
-        assert await protocols.console_key("127.0.0.1") == "console: {ssh: bmc}"
+        assert await protocol_detection.console_key("127.0.0.1") == f"console: {{ssh: bmc, port: {unused_tcp_port}}}"
+        monkeypatch.setattr(protocol_detection, "_CONSOLE_PORT", 1)
+        assert await protocol_detection.console_key("127.0.0.1") == "console: {ssh: bmc}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.bmc.protocols import RedfishService
+from plasmatui.bmc.protocol_detection import RedfishService
 from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.controller import RedfishController
 from plasmatui.bmc.redfish.tls import TlsContexts

@@ -22,7 +22,7 @@ from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.offline.installer import FetchError, fetch_installer
-from plasmatui.operations.power.boot_check import bootable
+from plasmatui.operations.power.netboot_check import bootable
 from plasmatui.paths import cache_root
 from plasmatui.pxe.images.choice import image_fault, published_architecture
 from plasmatui.pxe.images.publishing import deploy

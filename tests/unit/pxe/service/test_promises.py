@@ -10,7 +10,7 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
-from plasmatui.operations.power import boot_check
+from plasmatui.operations.power import netboot_check
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offer, Offers
@@ -101,6 +101,6 @@ async def test_beside_own_servers_a_plan_asks_the_service_for_its_version(path, 
         async def get(url: str) -> str:
             return (await client.get(httpx.URL(url).path)).text if health is None else health
 
-        monkeypatch.setattr(boot_check, "_get", get)
-        (plan,), _ = await boot_check.bootable(BootOrder(), [NodePlan("n1")], load(path), boots=True)
+        monkeypatch.setattr(netboot_check, "_get", get)
+        (plan,), _ = await netboot_check.bootable(BootOrder(), [NodePlan("n1")], load(path), boots=True)
     assert ("systemctl restart plasmatui-serve" in plan.skipped) == refused

@@ -7,7 +7,7 @@ import pytest
 
 from plasmatui.engine.boots import console_feeds
 from plasmatui.engine.boots.console_feeds import COLLECT, ConsoleFeeds
-from plasmatui.engine.boots.ordering import HOLD
+from plasmatui.engine.boots.signal_ordering import HOLD
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rulebook import shipped_rules
 from plasmatui.watch.lines.store import LineStore

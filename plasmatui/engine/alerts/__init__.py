@@ -1,0 +1,1 @@
+"""Decides which alerts are due, and sends them to the hook `notify`."""

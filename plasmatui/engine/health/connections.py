@@ -1,0 +1,103 @@
+"""Connections to installers, installed systems and cluster services. Created on first use and kept until the engine
+stops."""
+
+from __future__ import annotations
+
+import asyncio
+import importlib
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.model import wire
+from plasmatui.model.command import CommandError
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.paths import EnginePaths
+from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.text import clean_line
+
+if TYPE_CHECKING:  # asyncssh and httpx take a fifth of a second each
+    from plasmatui.cluster.clients import ClusterClients
+    from plasmatui.cluster.endpoint import Endpoint, Route
+    from plasmatui.engine.health.service_routes import ServiceRoutes
+    from plasmatui.remote.hosts import Hosts
+
+
+class Systems:
+    """Connections that operations use besides the BMCs."""
+
+    def __init__(
+        self, inventory: Inventory, paths: EnginePaths, runs_installer: Callable[[str], bool] = lambda _: False
+    ) -> None:
+        self._runs_installer = runs_installer
+        self._inventory = inventory
+        self._paths = paths
+        self.keys = HostKeyFile(paths.known_hosts, inventory)
+        self._hosts: Hosts | None = None
+        self._cluster: ClusterClients | None = None
+        self._routes: ServiceRoutes | None = None
+
+    @property
+    def hosts(self) -> Hosts:
+        """Return the SSH connections to the nodes."""
+        if self._hosts is None:
+            from plasmatui.remote.hosts import Hosts
+
+            self._hosts = Hosts(
+                self._inventory, self.keys, offers=self._paths.agents, runs_installer=self._runs_installer
+            )
+        return self._hosts
+
+    @property
+    def cluster(self) -> ClusterClients:
+        """Return the API clients of the cluster services."""
+        if self._cluster is None:
+            from plasmatui.cluster.clients import ClusterClients
+
+            self._cluster = ClusterClients(self._inventory, self._find_route)
+        return self._cluster
+
+    async def _find_route(self, endpoint: Endpoint) -> Route:
+        await asyncio.to_thread(importlib.import_module, "plasmatui.engine.health.service_routes")  # it is slow
+        from plasmatui.engine.health.service_routes import ServiceRoutes
+
+        if self._routes is None:
+            self._routes = ServiceRoutes(lambda: self._inventory, self.hosts)
+        return await self._routes.find(endpoint)
+
+    async def take_over_keys(self) -> frozenset[str]:
+        """Give the engine the host keys in the site's folder. Return the systems that have one."""
+        try:
+            await self.keys.store(to_site=False)
+            return self.keys.names()
+        except CommandError:  # each login to a node reports it
+            return frozenset()
+
+    async def query(self, node: str, what: str) -> wire.NodeAnswer:
+        """Query an installed system; see `requests.SYSTEM_QUERIES`."""
+        from plasmatui.operations.update.generations import read_generations
+
+        assert what == "generations"
+        try:
+            found = await read_generations(node, self.hosts.system(node))
+        except (CommandError, NodeFailedError) as error:
+            return wire.NodeAnswer(node, wire.Problem(error.id, clean_line(error.message)))
+        own = tuple(each for each in found if not each.profile)
+        return wire.NodeAnswer(node, generations=own, other_generations=tuple(each for each in found if each.profile))
+
+    async def retarget(self, inventory: Inventory) -> None:
+        """Switch to the nodes and addresses of `inventory`."""
+        self._inventory = self.keys.inventory = inventory
+        if self._hosts is not None:
+            self._hosts.retarget(inventory)
+        if self._cluster is not None:
+            await self._cluster.retarget(inventory)
+
+    async def close(self) -> None:
+        """Close every connection."""
+        if self._cluster is not None:
+            await self._cluster.close()
+        if self._routes is not None:
+            await self._routes.close()
+        if self._hosts is not None:
+            await self._hosts.close()

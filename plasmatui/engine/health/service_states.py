@@ -1,0 +1,330 @@
+"""Turn check results of services and raft groups into states for clients and findings of nodes. Pure functions."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui import units
+from plasmatui.cluster.raft import NOT_LISTED, RaftGroup
+from plasmatui.cluster.result import ServiceHealth
+from plasmatui.engine.health.expected_state import Expected
+from plasmatui.model.evidence import end_of_boot, end_of_wait
+from plasmatui.model.findings import FINDINGS
+from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
+from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.parts import Part, PartKind
+from plasmatui.model.words import Health, Lifecycle, Power, Severity
+from plasmatui.text import clean_line
+
+CLOCK_SKEW: Final = "clock-skew"
+SERVICE_FINDINGS: Final = (
+    "service-silent",
+    "service-unhealthy",
+    "services-not-seen",
+    "certificate-expired",
+    "certificate-untrusted",
+    "certificate-ends-soon",
+    CLOCK_SKEW,
+    "workload-unreadable",
+    "drain-ended",
+)
+QUORUM_FINDINGS: Final = ("quorum-lost", "quorum-at-risk")
+
+EVIDENCE: Final = 8
+"""Most lines of evidence in a finding."""
+
+NOTABLE_FACTOR: Final = 2.0
+NOTABLE_MS: Final = 20.0
+"""Latency changes are published only if they exceed both limits. Smaller ones are noise and would wake every client."""
+
+SOON: Final = 30 * 86400.0
+"""Seconds before its expiry from which on a certificate is reported."""
+
+SKEW: Final = 5.0
+"""Tolerated clock difference of a node in seconds."""
+
+NOTABLE_SKEW: Final = 1.0
+"""Clock differences are published only if they change by this many seconds: a `Date` header has whole seconds."""
+
+REJOIN: Final = 150.0
+"""Seconds after a boot within which a cluster is seen to have its node back. systemd gives the daemon 90 s to start
+(DefaultTimeoutStartSec), and the cluster is asked once a minute."""
+
+FIRST_START: Final = 300.0
+"""Seconds that the services of a newly installed node get to answer. An update gives them as long (`--settle`)."""
+
+FOUND_ON: Final = 25.0
+"""The same for a node that was found running: it is asked three times."""
+
+
+def has_come_up(state: NodeState, health: Health) -> bool:
+    """Return whether a node that an installation has left behind is now in service. An installer may run services."""
+    waits = state.lifecycle in (Lifecycle.INSTALLED, Lifecycle.READY) and not state.operation
+    return waits and health is Health.OK and not state.booted_installer
+
+
+def silence_is_wrong(state: NodeState, expected: Expected, answered: float | None, now: float = 0.0) -> bool:
+    """Return whether silent services are a finding. They are none while the machine is off or boots, which has its own.
+
+    Args:
+        answered: Unix seconds of the last answer of a service, 0 if before this engine started, None for never.
+    """
+    if state.power.value is Power.OFF or expected.is_out_of_service:
+        return False
+    stage = state.stage
+    if state.lifecycle is Lifecycle.INSTALLED:
+        return stage is None or (not state.booted_installer and now - stage.since >= FIRST_START)
+    if stage is not None and stage.outcome != "healthy" and (answered or 0.0) <= stage.since:
+        return False
+    return expected is Expected.SERVING and (answered is not None or state.lifecycle is Lifecycle.ACTIVE)
+
+
+def is_missed_on_purpose(state: NodeState, expected: Expected, now: float) -> bool:
+    """Whether it is no news that Kubernetes, Slurm or Ceph misses a node: it is off or in a rescue on purpose, or it
+    boots, or has just done so. A boot ends no fault that the node had before."""
+    stage = state.stage
+    is_joining = stage is not None and stage.outcome == "healthy" and end_of_wait(stage.since, REJOIN, now)
+    is_booting = bool(end_of_boot(state, now) or is_joining) and state.finding("service-unhealthy") is None
+    return is_booting or expected in (Expected.OFF, Expected.RESCUE)
+
+
+def services_of(node: str, found: Collection[ServiceHealth], before: NodeServices | None, off: bool) -> NodeServices:
+    """Return a node's services for clients. Small latency changes are ignored."""
+    told = []
+    for each in found:
+        latency = round((each.latency or 0.0) * 1000, 1)
+        old = before.service(each.service) if before is not None else None
+        if old is not None and not _notable(old.latency_ms, latency):
+            latency = old.latency_ms
+        silent = each.status is Health.UNKNOWN and each.finding == "service-silent"
+        message = "the node is off" if off and silent else each.message
+        told.append(
+            ServiceState(
+                each.service,
+                each.status,
+                clean_line(message, 300),
+                each.since,
+                latency,
+                each.verified,
+                "" if off and silent else each.finding,
+                "" if off and silent else clean_line(each.remedy, 300),
+                each.askable,
+                each.ends or (old.ends if old is not None else 0.0),
+            )
+        )
+    return NodeServices(node, tuple(told), _skew(told_skew(found), before))
+
+
+def told_skew(found: Iterable[ServiceHealth]) -> float | None:
+    """Return the seconds that a node's clock is ahead: the smallest value of its services, because a late answer
+    adds to it."""
+    return min((each.skew for each in found if each.skew is not None), key=abs, default=None)
+
+
+def _skew(skew: float | None, before: NodeServices | None) -> float | None:
+    """Return the clock difference. Keep the last value if it hardly changed or is currently unknown."""
+    old = before.skew if before is not None else None
+    if skew is None or (old is not None and abs(skew - old) < NOTABLE_SKEW):
+        return old
+    return skew
+
+
+def _notable(before: float, after: float) -> bool:
+    if not before or not after:
+        return before != after
+    return abs(after - before) >= NOTABLE_MS and max(before, after) >= NOTABLE_FACTOR * min(before, after)
+
+
+def reason(found: Iterable[ServiceHealth]) -> str:
+    """Summarise the services that are not well: "iam failed, flashdns silent"."""
+    named = [
+        f"{each.service} {each.status if each.status is not Health.UNKNOWN else 'silent'}"
+        for each in found
+        if each.askable and each.status is not Health.OK
+    ]
+    return ", ".join(named)
+
+
+def service_findings(
+    found: Collection[ServiceHealth], now: float, *, silence_wrong: bool, out: bool = False
+) -> dict[str, Finding]:
+    """Return the findings of one node by id, with its services as evidence. `out`: they were stopped on purpose."""
+    lines: dict[str, list[ServiceHealth]] = {}
+    for each in found:
+        if each.status in (Health.FAILED, Health.DEGRADED):
+            if not out:
+                lines.setdefault("service-unhealthy", []).append(each)
+        elif each.finding and each.askable and (each.finding != "service-silent" or silence_wrong):
+            lines.setdefault(each.finding, []).append(each)
+    findings = {
+        id_: _finding(id_, now, [f"{each.service}: {each.message}" for each in services])
+        for id_, services in lines.items()
+        if id_ in FINDINGS
+    }
+    for id_ in findings.keys() & {"service-silent", "service-unhealthy"}:
+        findings[id_] = replace(findings[id_], subjects=tuple(map(_subject, lines[id_])))
+    unwell = findings.get("service-unhealthy")
+    if unwell is not None and all(each.status is Health.DEGRADED for each in lines["service-unhealthy"]):
+        findings["service-unhealthy"] = replace(unwell, severity=Severity.WARNING)
+    return _ending(found, now) | findings | skew_findings(told_skew(found), now)
+
+
+def _subject(service: ServiceHealth) -> Part:
+    return Part(service.service, PartKind.SERVICE, level=1 if service.status is Health.DEGRADED else 2)
+
+
+def unseen_findings(state: NodeState, found: Collection[ServiceHealth], now: float) -> dict[str, Finding]:
+    """Return a warning for a node whose services have never answered, if it is on and nothing explains that."""
+    is_idle = state.lifecycle is Lifecycle.ENROLLED and not state.operation and not state.runs_installer
+    is_on = state.power.value is Power.ON
+    if state.stage is None:
+        has_started = now - state.power.since >= (FIRST_START if state.power.by else FOUND_ON)
+    else:
+        has_started = state.stage.outcome == "healthy" and now - state.stage.since >= FOUND_ON
+    silent = [f"{each.service}: {each.message}" for each in found if each.askable and each.finding == "service-silent"]
+    if is_idle and is_on and has_started and silent:
+        return {"services-not-seen": _finding("services-not-seen", now, silent)}
+    return {}
+
+
+def drain_findings(expected: Expected, running: Collection[str], now: float) -> dict[str, Finding]:
+    """Return a finding if services that a drain stops answer on a drained node: a boot or an activation starts them."""
+    if expected is not Expected.DRAINED or not running:
+        return {}
+    return {"drain-ended": _finding("drain-ended", now, [f"these services are running: {', '.join(running)}"])}
+
+
+def _ending(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
+    """Return findings for certificates that have expired or expire soon."""
+    days: dict[int, list[str]] = {}
+    expired: dict[float, list[str]] = {}
+    for each in found:
+        if each.ends and each.ends <= now:
+            expired.setdefault(each.ends, []).append(each.service)
+        elif each.ends and each.ends < now + SOON:
+            days.setdefault(int((each.ends - now) // 86400), []).append(each.service)
+    lines = [f"{', '.join(names)}: the certificate expires in {count} days" for count, names in sorted(days.items())]
+    ended = [
+        f"{', '.join(names)}: valid until {units.dated(end)}, so only connections that were already open still work"
+        for end, names in sorted(expired.items())
+    ]
+    findings = {"certificate-expired": ended, "certificate-ends-soon": lines}
+    return {id_: _finding(id_, now, evidence) for id_, evidence in findings.items() if evidence}
+
+
+def skew_findings(skew: float | None, now: float) -> dict[str, Finding]:
+    """Return the warning for a clock that is so many seconds ahead, if it deserves one."""
+    if skew is None or abs(skew) <= SKEW:
+        return {}
+    side = "ahead of" if skew > 0 else "behind"
+    return {CLOCK_SKEW: _finding(CLOCK_SKEW, now, [f"its clock is about {units.age(abs(skew))} {side} this host's"])}
+
+
+def _finding(id_: str, now: float, evidence: Sequence[str]) -> Finding:
+    kind = FINDINGS[id_]
+    lines = tuple(clean_line(text, 300) for text in evidence[:EVIDENCE])
+    return Finding(kind.id, kind.severity, kind.cause, kind.remedy, now, lines, is_polled=True)
+
+
+def group_state(
+    group: RaftGroup, before: GroupState | None, now: float, last: Collection[str] = (), off: Collection[str] = ()
+) -> GroupState:
+    """Return a raft group for clients. `since` stays while leader and counts stay.
+
+    Args:
+        last: the nodes of its voters when it was last read. off: nodes that are switched off.
+    """
+    known = {each.id: each for each in before.members} if before is not None else {}
+    members = tuple(
+        MemberState(
+            clean_line(each.id, 64),
+            each.node,
+            clean_line(each.role, 32),
+            each.voter,
+            each.healthy,
+            clean_line(group.unknown.get(each.node, each.condition) if each.answers is False else each.condition, 200),
+            _steady(each.lag, old.lag if old is not None else None, 100),
+            _steady(each.database, old.database if old is not None else None, 1_000_000),
+            _steady(each.used, old.used if old is not None else None, 1_000_000),
+            each.version,
+        )
+        for each, old in ((each, known.get(each.id)) for each in group.members)
+    )
+    voters = [each for each in members if each.voter]
+    if group.readable and voters:
+        notes = [f"its members disagree on {group.disagreement}"] if group.disagreement else []
+        message = "; ".join((*notes, *(f"{node} {NOT_LISTED}" for node in group.missing)))
+    elif group.readable:
+        message = f"{', '.join(group.asked)} lists no voter"
+    else:
+        causes = "; ".join(f"{node}: {cause}" for node, cause in list(group.unknown.items())[:3])
+        message = f"its members cannot be read: {causes or 'there is nobody to ask'}"
+    count = len(voters) if group.readable else len(last)
+    state = GroupState(
+        group.name,
+        members,
+        clean_line(group.leader_node or group.leader, 64),
+        sum(each.healthy for each in voters),
+        count,
+        count // 2 + 1 if count else 0,
+        group.readable,
+        clean_line(message, 300),
+        now,
+        group.verified,
+        clean_line(group.fault, 300),
+        0 if group.readable else sum(node in group.down or node in off for node in last),
+        group.missing,
+    )
+    same = before is not None and _standing(before) == _standing(state)
+    return replace(state, since=before.since) if same and before is not None else state
+
+
+def _steady(now: int | None, before: int | None, least: int) -> int | None:
+    """Keep the old number if it hardly changed: each change wakes every client."""
+    return before if now is not None and before is not None and abs(now - before) < least else now
+
+
+def _standing(group: GroupState) -> tuple[object, ...]:
+    return group.readable, group.leader, group.healthy, group.voters, group.fault
+
+
+def news_of(before: GroupState | None, after: GroupState) -> str:
+    """Return a line for users if another member became leader, else ""."""
+    if before is None or not before.readable or not after.readable or before.leader == after.leader:
+        return ""
+    if not after.leader:
+        return f"{after.name}: no leader is known. The last one was {before.leader}"
+    return f"{after.name}: {after.leader} is the leader" + (f", previously {before.leader}" if before.leader else "")
+
+
+def quorum_findings(
+    groups: Iterable[GroupState],
+    voters: Mapping[str, Collection[str]],
+    now: float,
+    out: Collection[str] = (),
+    joining: Collection[str] = (),
+) -> dict[str, dict[str, Finding]]:
+    """Return findings by node and id. They concern every voter of a group that lost its majority or would with one
+    more loss.
+
+    Args:
+        voters: voting nodes by group, from the inventory. Used for members that match no node.
+        out: nodes that are missing on purpose. joining: nodes that an operation is adding to the groups.
+    """
+    evidence: dict[str, dict[str, list[str]]] = {}
+    for group in groups:
+        id_ = "quorum-lost" if group.lost else "quorum-at-risk" if group.at_risk else ""
+        known = joining if group.lost else out
+        unwell = [each.node for each in group.members if each.voter and not each.healthy]
+        if not id_ or all(node in known for node in (unwell if group.readable else voters.get(group.name, ()))):
+            continue
+        missing = ", ".join(f"{each.id} {each.condition}" for each in group.members if each.voter and not each.healthy)
+        counts = f"{group.name}: {group.healthy} of {group.voters} voters are healthy, and quorum needs {group.needed}"
+        line = "; ".join(filter(None, (counts, missing if group.readable else group.message)))
+        nodes = {each.node for each in group.members if each.voter and each.node} or set(voters.get(group.name, ()))
+        for node in nodes:
+            evidence.setdefault(node, {}).setdefault(id_, []).append(line)
+    return {node: {id_: _finding(id_, now, lines) for id_, lines in by_id.items()} for node, by_id in evidence.items()}

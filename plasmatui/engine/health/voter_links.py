@@ -1,0 +1,53 @@
+"""Checks that the voters which stay can elect a leader. All may be healthy, each through its link to the leader, and
+still not reach each other."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.command import CommandError
+
+if TYPE_CHECKING:
+    from plasmatui.cluster.quorum import Remark
+    from plasmatui.cluster.raft import RaftGroup
+    from plasmatui.remote.hosts import Hosts
+
+TIMEOUT: Final = 8.0
+"""Seconds for a voter's login and its connections, which get 3. What is not known by then refuses nothing."""
+
+
+async def split_without(
+    groups: Iterable[RaftGroup],
+    targets: frozenset[str],
+    away: frozenset[str],
+    inventory: Inventory,
+    hosts: Callable[[], Hosts],
+) -> Remark | None:
+    """Return why a group that one of `targets` leads would get no new leader, None if nothing speaks against it."""
+    from plasmatui.checks.reachability import Port, probe
+    from plasmatui.cluster.quorum import Remark
+
+    async def cut_off(node: str, ports: list[Port]) -> list[Port]:
+        with contextlib.suppress(CommandError, TimeoutError):
+            async with asyncio.timeout(TIMEOUT):
+                found = await probe(hosts().system(node), (each for each in ports if each.node != node))
+                return [port for port, each in found.items() if each.fault]
+        return []
+
+    for group in (each for each in groups if each.leader_node in targets):
+        ports = []
+        for member in group.voters:
+            host, _, port = member.raft_addr.rpartition("//")[2].rpartition(":")
+            if member.healthy and member.node in inventory.nodes.keys() - targets - away and port.isdecimal():
+                ports.append(Port(member.node, host.strip("[]"), int(port[:5])))
+        cuts = await asyncio.gather(*(cut_off(each.node, ports) for each in ports))
+        if any(cuts) and all(len(ports) - len(cut) <= len(group.voters) // 2 for cut in cuts):
+            pairs = ", ".join(
+                f"{each.node} cannot reach {cut[0]}" for each, cut in zip(ports, cuts, strict=True) if cut
+            )
+            return Remark(group.name, f"without {group.leader_node} no leader could be elected: {pairs}")
+    return None

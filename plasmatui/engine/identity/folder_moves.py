@@ -1,0 +1,253 @@
+"""Move the folders of nodes, in the generated flake and among the secrets. Nothing is deleted or overwritten."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import re
+import tempfile
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from plasmatui import units
+from plasmatui.engine.identity.pending_moves import Directory, decide
+from plasmatui.flake.deployed import has_header, machine_in, text_of
+from plasmatui.flake.git import tell_git_of_moves
+from plasmatui.flake.records import RECORD
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.renames import Machine, machine_of
+from plasmatui.inventory.secret_paths import node_secrets
+from plasmatui.paths import make_directory
+
+_FILE: Final = "file:"
+"""Begins the fingerprint of a single file."""
+
+_MAX_FILES: Final = 64
+
+
+@dataclass(frozen=True)
+class Owners:
+    """What is known of a machine, by the name that it has now. `has_name` is false if that only sets it aside."""
+
+    marks: Callable[[str], frozenset[str]]
+    host_keys: Callable[[str], tuple[str, ...]]
+    fingerprints: Callable[[str], frozenset[str]]
+    has_name: Callable[[str], bool]
+
+
+@dataclass(frozen=True)
+class Moved:
+    """`notes`: sentences for the user. `doubts`: the directories in which a node's folder may be another machine's."""
+
+    notes: list[str]
+    doubts: dict[str, list[Path]]
+
+
+@dataclass(frozen=True)
+class _Place:
+    """A directory with a folder for each node, the moves that are due in it, and the directory for retired folders."""
+
+    top: Path
+    moves: dict[str, str]
+    doubts: frozenset[str]
+    aside: Path
+    is_flake: bool = False
+
+
+def machines_that_left_the_flake(inventory: Inventory) -> dict[str, Machine]:
+    """Return the machines that have a folder in the flake beside the inventory, and no entry of that name."""
+    with contextlib.suppress(OSError):
+        folders = sorted(inventory.path.resolve().parent.glob("flake/nodes/*"))
+        return {each.name: _generated_for(each) for each in folders if each.name not in inventory.nodes}
+    return {}
+
+
+def machines_of_other_entries(inventory: Inventory, nodes: Collection[str]) -> dict[str, Machine]:
+    """Return the machines for which these nodes' folders were generated, where their entries describe others now."""
+    top = inventory.path.resolve().parent / "flake/nodes"
+    found = {}
+    for name in nodes:
+        entry = machine_of(name, inventory)
+        macs = _generated_for(top / name).marks
+        if not macs or macs & entry.marks:
+            continue
+        layout = text_of(top / name / "disko.nix")
+        disks = {f"disk={disk}" for disk in re.findall(r'"(/dev/disk/by-id/[^"]+)"', layout)}
+        has_other_disks = bool(disks) and disks.isdisjoint(entry.marks)
+        # A flake names no BMC, so only the disks can tell another machine from a corrected line `mac`.
+        if has_other_disks or not entry.of("bmc"):
+            found[name] = Machine(macs | disks)
+    return found
+
+
+def fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[str, frozenset[str]]:
+    """Return the fingerprints of these nodes' folders, by which they are recognised after a rename. Each file among the
+    secrets has its own one, too, because nothing else shows whose an edited folder is."""
+    secrets = node_secrets(inventory)
+    tops = list(secrets)
+    if inventory.flake_directory is not None:
+        tops.append(inventory.flake_directory / "nodes")
+    found: dict[str, set[str]] = {}
+    for top in tops:
+        with contextlib.suppress(OSError):
+            for name in _folders_in(top).intersection(nodes):
+                found.setdefault(name, set()).add(_fingerprint(top / name))
+                if top in secrets:
+                    found[name] |= _file_fingerprints(top / name)
+    return {name: frozenset(each - {""}) for name, each in found.items()}
+
+
+def _fingerprint(folder: Path) -> str:
+    """Return a digest that `mv` keeps, and that any write changes. It is "" for a folder without files.
+
+    It covers no content, because the digest of a passphrase would let a reader of the journal test guesses.
+    """
+    files = _files_in(folder)
+    return _digest(sorted(files)) if files else ""
+
+
+def _file_fingerprints(folder: Path) -> set[str]:
+    return {_FILE + _digest(file) for file in sorted(_files_in(folder))[:_MAX_FILES]}
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(ascii(value).encode()).hexdigest()[:16]
+
+
+def _files_in(folder: Path) -> list[tuple[str, int, int, int]]:
+    files = []
+    for parent, _, names in os.walk(folder):
+        for name in names:
+            with contextlib.suppress(OSError):
+                status = os.lstat(os.path.join(parent, name))
+                files.append((name, status.st_ino, status.st_size, status.st_mtime_ns))
+    return files
+
+
+def _folders_in(top: Path) -> frozenset[str]:
+    try:
+        return frozenset(entry.name for entry in os.scandir(top) if entry.is_dir())
+    except (FileNotFoundError, NotADirectoryError):
+        return frozenset()
+
+
+def waiting_folders(inventory: Inventory, moves: Mapping[str, str], owners: Owners) -> list[Path]:
+    """Return the folders that `move_folders` would move. Raises OSError."""
+    return [place.top / old for place in _places(inventory, moves, owners) for old in place.moves]
+
+
+def move_folders(inventory: Inventory, moves: Mapping[str, str], owners: Owners) -> Moved:
+    """Give the folders the new names of their machines. That of a machine which has left the inventory goes aside.
+
+    Raises:
+        OSError: all files are back in their old places, so that the next try exchanges nothing twice.
+    """
+    places = _places(inventory, moves, owners)
+    doubts: dict[str, list[Path]] = {}
+    for place in places:
+        for name in place.doubts:
+            doubts.setdefault(name, []).append(place.top)
+    places = [place for place in places if place.moves]
+    notes = []
+    with contextlib.ExitStack() as cleanup, contextlib.ExitStack() as undo:
+        for place in places:
+            make_directory(place.aside)
+            cleanup.callback(_remove_if_empty, place.aside)
+            kept = Path(tempfile.mkdtemp(prefix=f"{units.stamp()}-", dir=place.aside))
+            cleanup.callback(_remove_if_empty, kept)
+            notes += _move(place, kept, undo)
+        undo.pop_all()
+    for place in places:
+        if place.is_flake:
+            try:
+                tell_git_of_moves(place.top, place.moves)
+            except OSError as error:
+                notes.append(f"nix sees only files that git tracks, so run `git add` in {place.top}: {error}")
+    return Moved(notes, doubts)
+
+
+def _places(inventory: Inventory, moves: Mapping[str, str], owners: Owners) -> list[_Place]:
+    from plasmatui.flake.generated import is_generated, place_of  # too slow for every start of an engine
+
+    flake = place_of(inventory) / "nodes" if is_generated(inventory) else None
+    directories = {top: _secrets_directory(top, owners) for top in node_secrets(inventory)}
+    if flake is not None:
+        directories = {flake: _flake_directory(flake, owners), **directories}
+    places = []
+    for top, decision in zip(directories, decide(directories.values(), moves, inventory.nodes), strict=True):
+        due = {old: new if owners.has_name(new) else "" for old, new in decision.moves.items()}
+        aside = top.parent.with_name("flake.retired") if top == flake else top / "_retired"
+        places.append(_Place(top, due, decision.doubts, aside, is_flake=top == flake))
+    return places
+
+
+def _flake_directory(top: Path, owners: Owners) -> Directory:
+    def belongs_to(folder: str, machine: str) -> bool:
+        if _generated_for(top / folder).marks & owners.marks(machine):
+            return True
+        return _fingerprint(top / folder) in owners.fingerprints(machine)
+
+    return Directory(_folders_in(top), belongs_to)
+
+
+def _secrets_directory(top: Path, owners: Owners) -> Directory:
+    from plasmatui.nix.extra_files import HOST_KEY
+    from plasmatui.nix.recipients import ssh_public
+
+    def belongs_to(folder: str, machine: str) -> bool:
+        if ssh_public(os.fsencode(text_of(top / folder / HOST_KEY))) in owners.host_keys(machine):
+            return True
+        return _fingerprint(top / folder) in owners.fingerprints(machine)
+
+    def has_file_of(folder: str, machine: str) -> bool | None:
+        known = {each for each in owners.fingerprints(machine) if each.startswith(_FILE)}
+        if not known:
+            return None
+        return not known.isdisjoint(_file_fingerprints(top / folder))
+
+    return Directory(_folders_in(top), belongs_to, has_file_of)
+
+
+def _generated_for(folder: Path) -> Machine:
+    return machine_in(text_of(folder / "configuration.nix"))
+
+
+def _move(place: _Place, kept: Path, undo: contextlib.ExitStack) -> list[str]:
+    for old in place.moves:  # all leave first, since nodes may have exchanged their names
+        _rename(place.top / old, kept / old, undo)
+    notes = []
+    for old, new in place.moves.items():
+        if new:
+            # Files that were generated for the new name know nothing of the node's past.
+            is_blank = place.is_flake and not (place.top / new / "hardware.nix").exists()
+            _merge(kept / old, place.top / new, undo, replace_generated=is_blank)
+            notes.append(f"{place.top / old} is now {place.top / new}.")
+        if (kept / old).exists():
+            notes.append(f"Files of {place.top / old} were moved aside to {kept / old}.")
+    return notes
+
+
+def _merge(source: Path, target: Path, undo: contextlib.ExitStack, *, replace_generated: bool) -> None:
+    """Move what the target lacks. Of two files with one name, the one that is not used stays beside `source`."""
+    if replace_generated and target.is_file() and (has_header(target) or target.name == RECORD):
+        _rename(target, source.with_name(f"{source.name}.generated"), undo)
+    if not os.path.lexists(target):
+        _rename(source, target, undo)
+    elif source.is_dir() and target.is_dir() and not source.is_symlink():
+        for each in sorted(source.iterdir()):
+            _merge(each, target / each.name, undo, replace_generated=replace_generated)
+        undo.callback(source.mkdir, source.stat().st_mode, exist_ok=True)
+        _remove_if_empty(source)
+
+
+def _rename(source: Path, target: Path, undo: contextlib.ExitStack) -> None:
+    source.rename(target)
+    undo.callback(target.rename, source)
+
+
+def _remove_if_empty(folder: Path) -> None:
+    with contextlib.suppress(OSError):
+        folder.rmdir()

@@ -1,0 +1,124 @@
+"""Decide for each renamed machine whether its folder has yet to move. Pure functions.
+
+A rename may arrive together with its folders, by `git pull` or `mv`. It may also arrive with some of them, because git
+has the flake and usually lacks the secrets. A second move would give nodes each other's keys.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from plasmatui.operations.runner.pending_folder_moves import names_in
+
+
+class Whereabouts(Enum):
+    """Where a machine's folder is."""
+
+    OLD_NAME = auto()
+    NEW_NAME = auto()
+    UNKNOWN = auto()
+
+
+@dataclass(frozen=True)
+class Directory:
+    """A directory with a folder for each node.
+
+    Attributes:
+        folders: the names of the folders that exist.
+        belongs_to: whether the folder with the first name is proven to be that of the machine with the second name.
+        has_file_of: whether it has one of that machine's files unchanged. None: its files were never recorded.
+    """
+
+    folders: frozenset[str]
+    belongs_to: Callable[[str, str], bool]
+    has_file_of: Callable[[str, str], bool | None] = lambda _, __: None
+
+
+@dataclass(frozen=True)
+class Decision:
+    """`moves`: those that are due in a directory. `doubts`: the names whose folders may be another machine's."""
+
+    moves: dict[str, str]
+    doubts: frozenset[str]
+
+
+def decide(directories: Collection[Directory], renames: Mapping[str, str], nodes: Collection[str]) -> list[Decision]:
+    """Return a decision for each directory. `nodes`: the names that the inventory has now."""
+    seen = [_observe(directory, renames, nodes) for directory in directories]
+    decisions = []
+    for directory, here in zip(directories, seen, strict=True):
+        moves: dict[str, str] = {}
+        doubts: set[str] = set()
+        for group in _groups(renames):
+            witnesses = {each[old] for each in seen for old in group if old in each}
+            due = _due_in_group(group, directory, here, witnesses)
+            if due is None:
+                doubts |= names_in(group).intersection(nodes)
+            else:
+                moves |= due
+        decisions.append(Decision(moves, frozenset(doubts)))
+    return decisions
+
+
+def _observe(directory: Directory, renames: Mapping[str, str], nodes: Collection[str]) -> dict[str, Whereabouts]:
+    """Return what a directory proves, by the machines' old names. A machine that has no folder there is omitted."""
+    found = {}
+    for old, new in renames.items():
+        has_arrived = new in directory.folders and _has_arrived(directory, old, new)
+        if old not in directory.folders:
+            if has_arrived:
+                found[old] = Whereabouts.NEW_NAME
+        elif old not in nodes:  # no node can claim this folder
+            found[old] = Whereabouts.OLD_NAME
+        elif directory.belongs_to(old, old):
+            found[old] = Whereabouts.NEW_NAME
+        elif directory.belongs_to(old, new):
+            found[old] = Whereabouts.UNKNOWN if has_arrived else Whereabouts.OLD_NAME
+        else:
+            found[old] = Whereabouts.NEW_NAME if has_arrived else Whereabouts.UNKNOWN
+    return found
+
+
+def _has_arrived(directory: Directory, old: str, new: str) -> bool:
+    """Whether a machine's folder has its new name, even if a person has edited it since."""
+    if directory.belongs_to(new, new):
+        return True
+    return bool(directory.has_file_of(new, new)) and not directory.has_file_of(old, new)
+
+
+def _may_have_left(directory: Directory, old: str, new: str) -> bool:
+    """Whether a machine's files are no longer under its old name, or no longer only there."""
+    return directory.has_file_of(old, new) is False or bool(directory.has_file_of(new, new))
+
+
+def _due_in_group(
+    group: Mapping[str, str], directory: Directory, here: Mapping[str, Whereabouts], witnesses: set[Whereabouts]
+) -> dict[str, str] | None:
+    """Return the moves that are due, or None in doubt. `witnesses`: what all directories show of these machines."""
+    possible = {old: new for old, new in group.items() if old in directory.folders}
+    if all(here[old] is not Whereabouts.UNKNOWN for old in possible):
+        return {old: new for old, new in possible.items() if here[old] is Whereabouts.OLD_NAME}
+    # Another directory shows only that no `git pull` has brought the rename. A person may have moved this one alone.
+    unproven = (old for old in possible if here[old] is Whereabouts.UNKNOWN)
+    if any(_may_have_left(directory, old, possible[old]) for old in unproven):
+        return None
+    if Whereabouts.OLD_NAME in witnesses and Whereabouts.NEW_NAME not in witnesses:
+        return possible
+    return None
+
+
+def _groups(renames: Mapping[str, str]) -> Iterator[dict[str, str]]:
+    """Return the renames that pass names on to each other: an exchange, a renumbering, or a single one."""
+    former = {new: old for old, new in renames.items()}
+    left = dict(renames)
+    while left:
+        group = {}
+        names = [next(iter(left))]
+        while names:
+            old = names.pop()
+            if old in left:
+                group[old] = left.pop(old)
+                names += [group[old], former.get(old, old)]
+        yield group

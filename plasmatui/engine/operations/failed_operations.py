@@ -1,0 +1,127 @@
+"""Keeps the list of failed operations, across restarts of the engine."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+from msgspec.structs import replace
+
+from plasmatui.engine.interfaces import ProblemError
+from plasmatui.engine.server.session import Session
+from plasmatui.engine.state.store import Store
+from plasmatui.journal.memory import Memory
+from plasmatui.model import wire
+from plasmatui.model.evidence import is_cordoned
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import NodeRecord, OperationRecord, RebootOrder, order_words
+from plasmatui.model.retries import failed_nodes
+from plasmatui.model.step import Phase, PhaseState
+from plasmatui.model.words import OperationState
+
+KEY = "failed-operations"
+MOST = 50
+"""Failed operations that are kept. The oldest makes room; `ops list` still has it."""
+
+_DECODER = msgspec.msgpack.Decoder(tuple[FailedOperation, ...])
+
+
+class FailedOperations:
+    """Publishes the list in the store."""
+
+    def __init__(self, store: Store, memory: Memory) -> None:
+        self._store = store
+        self._memory = memory
+        store.on_header = self._changed
+
+    def recall(self) -> None:
+        self._store.set_failed(self._memory.read_one(KEY, _DECODER.decode, ()) or ())
+
+    def _changed(self, header: OperationRecord) -> None:
+        """Take note of an operation that has begun, changed or ended."""
+        kept = [each for each in self._store.failed if each.number not in (header.retry_of, header.number)]
+        if header.state.ended:
+            record = self._store.operations[header.number]
+            kept = [rest for each in kept if (rest := _not_superseded(each, record, self._store.states)).nodes]
+            kept += [new] if (new := _failure_of(record)).nodes else []
+        self._publish(tuple(kept[-MOST:]))
+
+    async def dismiss(self, session: Session, _: int, body: wire.DismissOperation) -> wire.ReplyBody:
+        kept = tuple(each for each in self._store.failed if each.number != body.number)
+        if kept == self._store.failed:
+            raise ProblemError("refused", f"Operation {body.number} is not in the list of problems.")
+        text = f"dismiss operation {body.number}"
+        self._store.audit(session.id.user, "", text, "done", origin=session.id.origin, operation=body.number)
+        self._publish(kept)
+        return wire.Done()
+
+    def _publish(self, failed: tuple[FailedOperation, ...]) -> None:
+        if failed != self._store.failed:
+            self._store.set_failed(failed)
+            self._memory.put(KEY, msgspec.msgpack.encode(failed))
+
+
+def _kind(record: OperationRecord) -> str:
+    return str(record.order.__struct_config__.tag)
+
+
+def _runs_command(record: OperationRecord) -> bool:
+    return isinstance(record.order, RebootOrder) and bool(record.order.run)
+
+
+def _failure_of(record: OperationRecord) -> FailedOperation:
+    failed = [row for row in record.nodes if row.state is OperationState.FAILED]
+    return FailedOperation(
+        record.number,
+        _kind(record),
+        order_words(record.order),
+        record.end,
+        tuple(replace(row, steps=(), phases=(), basis=None) for row in failed),
+        tuple(row.node for row in failed if _phase_is(row, Phase.GO_BACK, PhaseState.DONE)),
+        tuple(row.node for row in record.nodes if row.state is OperationState.CANCELLED and not row.disturbed),
+        is_retry=bool(record.retry_of),
+        retried=tuple(row.node for row in failed_nodes(record)),
+        runs_command=_runs_command(record),
+        disturbed=tuple(row.node for row in failed if row.disturbed),
+        not_back=tuple(row.node for row in failed if _phase_is(row, Phase.GO_BACK, PhaseState.FAILED)),
+        achieved=tuple(row.node for row in failed if _has_achieved(record, row)),
+    )
+
+
+def _has_achieved(record: OperationRecord, row: NodeRecord) -> bool:
+    main_phase = Phase.RUN if _runs_command(record) else Phase.REBOOT
+    return isinstance(record.order, RebootOrder) and _phase_is(row, main_phase, PhaseState.DONE)
+
+
+def _phase_is(row: NodeRecord, phase: Phase, state: PhaseState) -> bool:
+    return any(each.phase is phase and each.state is state for each in row.phases)
+
+
+def _needs_more_than_an_answer(failure: FailedOperation, state: NodeState | None) -> bool:
+    """Whether a failure still matters after a `reboot --if-needed` that has only asked its node."""
+    is_out_of_service = state is not None and is_cordoned(state)
+    return failure.kind != "reboot" or failure.runs_command or is_out_of_service
+
+
+def _not_superseded(
+    failure: FailedOperation, later: OperationRecord, states: Mapping[str, NodeState]
+) -> FailedOperation:
+    """Return a failure without the nodes that a later operation has dealt with. One that was refused has not."""
+    kind, words = _kind(later), order_words(later.order)
+    over = {
+        row.node
+        for row in later.nodes
+        if (row.state is OperationState.DONE or (row.state is OperationState.FAILED and row.steps))
+        and failure.is_superseded_on(
+            row.node, kind, words, succeeded=row.state is OperationState.DONE, runs_command=_runs_command(later)
+        )
+    }
+    if isinstance(later.order, RebootOrder) and later.order.if_needed and not later.order.run:
+        only_asked = (row.node for row in later.nodes if not row.disturbed)
+        over -= {node for node in only_asked if _needs_more_than_an_answer(failure, states.get(node))}
+    return replace(
+        failure,
+        nodes=tuple(row for row in failure.nodes if row.node not in over),
+        not_begun=tuple(node for node in failure.not_begun if node not in over),
+    )

@@ -1,0 +1,40 @@
+"""Apply inventory changes made by operations: one at a time, written atomically, then read again."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+
+from plasmatui.engine.interfaces import ProblemError
+from plasmatui.inventory.text.edit import Edit, EditError, Editor
+from plasmatui.operations.runner.site_access import Change
+
+
+class Amendments:
+    """See the module. `reload` makes the engine use the new file for the changed nodes."""
+
+    def __init__(self, path: Callable[[], Path], reload: Callable[[frozenset[str]], Awaitable[None]]) -> None:
+        self._path = path
+        self._reload = reload
+        self._lock = asyncio.Lock()
+
+    async def apply(self, change: Change) -> str:
+        """See `operations.site.Site.amend`."""
+        async with self._lock:
+            edit = await asyncio.to_thread(self._write, change)
+            if edit.before == edit.after and not edit.nodes:  # otherwise a person may have made the change meanwhile
+                return ""
+            try:
+                await self._reload(edit.nodes)
+            except ProblemError as error:
+                raise EditError(f"the inventory was written, and cannot be used: {error}") from error
+            return edit.diff()
+
+    def _write(self, change: Change) -> Edit:
+        editor = Editor(self._path())
+        change(editor)
+        edit = editor.edit()
+        if edit.before != edit.after:
+            edit.apply()
+        return edit

@@ -1,0 +1,103 @@
+"""Share locks, notes, lifecycles and audit lines with engines on other hosts."""
+
+from __future__ import annotations
+
+import msgspec
+
+from plasmatui.coordination.coordinator import Facts
+from plasmatui.coordination.facts import Listener
+from plasmatui.engine.identity.rename_tracker import Belongings
+from plasmatui.engine.state.store import Store
+from plasmatui.journal.memory import Memory
+from plasmatui.model.event import AuditLine, LifecycleChanged, LockChanged, NotesChanged, StageSeen, SystemHeld
+from plasmatui.model.words import ConsoleStatus
+
+HEARD = "audit-heard:"
+"""Journal key prefix, before an engine's id: number of the last line received from it."""
+
+KINDS: dict[str, type[LockChanged | NotesChanged | LifecycleChanged | StageSeen | SystemHeld]] = {
+    "lock": LockChanged,
+    "notes": NotesChanged,
+    "lifecycle": LifecycleChanged,
+    "stage": StageSeen,
+    "system": SystemHeld,
+}
+"""Names of shared facts between engines. The journal stores them as `NAME:NODE`."""
+
+
+class TeamFacts(Listener):
+    """See the module.
+
+    Attributes:
+        hearing: a fact from another engine is being applied and must not be sent back.
+    """
+
+    def __init__(self, store: Store, memory: Memory, belongings: Belongings) -> None:
+        self.hearing = False
+        self._store = store
+        self._stages: dict[str, tuple[str, ...]] = {}
+        self._memory = memory
+        self._belongings = belongings
+
+    def marks_of(self, node: str) -> frozenset[str]:
+        return self._belongings.marks_of(node)
+
+    def name_here(self, node: str, marks: frozenset[str]) -> str:
+        return self._belongings.name_here(node, marks)
+
+    def fact(self, kind: str, node: str, host: str, value: bytes) -> None:
+        if kind not in KINDS or node not in self._store.states:
+            return
+        try:
+            payload = msgspec.msgpack.decode(value, type=KINDS[kind])
+        except (msgspec.DecodeError, ValueError):  # another version wrote it
+            return
+        if isinstance(payload, LockChanged):
+            if payload.lock is not None:  # Unix numbers mean nothing on other hosts
+                lock = msgspec.structs.replace(payload.lock, by=f"{payload.lock.by} on {host}", uid=-1)
+                payload = msgspec.structs.replace(payload, lock=lock)
+            self._memory.put(f"lock:{node}", msgspec.msgpack.encode(payload.lock))
+        elif isinstance(payload, NotesChanged):
+            self._memory.put(f"notes:{node}", msgspec.msgpack.encode(payload.notes))
+        elif isinstance(payload, StageSeen) and self._sees(node):
+            return
+        self.hearing = True
+        try:
+            self._store.tell(node, f"engine on {host}", payload)
+        finally:
+            self.hearing = False
+
+    def stage(self, node: str, payload: StageSeen, facts: Facts) -> None:
+        """Share a boot stage. The engine with the console sees most stages."""
+        stage = payload.stage
+        known = () if stage is None else (stage.stage, stage.state, stage.outcome)
+        if not self.hearing and self._sees(node) and self._stages.get(node, ()) != known:
+            self._stages[node] = known
+            facts.tell(f"stage/{node}", msgspec.msgpack.encode(payload))
+
+    def _sees(self, node: str) -> bool:
+        """Return whether this engine has the node's console."""
+        return self._store.states[node].console.status is ConsoleStatus.OPEN
+
+    def offer(self, facts: Facts) -> None:
+        """Share facts that no other engine knows yet, after this one ran alone."""
+        for node, state in self._store.states.items():
+            known: dict[str, LockChanged | NotesChanged] = {"lock": LockChanged(state.lock)} if state.lock else {}
+            if state.notes:
+                known["notes"] = NotesChanged(state.notes)
+            found = {kind: msgspec.msgpack.encode(payload) for kind, payload in known.items()}
+            if (lifecycle := self._memory.get(f"lifecycle:{node}")) is not None:
+                found["lifecycle"] = lifecycle
+            if state.holds_system:
+                found["system"] = msgspec.msgpack.encode(SystemHeld(holds=True))
+            for kind, value in found.items():
+                if not facts.knows(f"{kind}/{node}"):
+                    facts.tell(f"{kind}/{node}", value)
+
+    def line(self, host: str, line: AuditLine) -> None:
+        engine, _, name = host.partition(" ")
+        self._memory.put(HEARD + engine, str(line.number).encode())
+        self._store.heard(msgspec.structs.replace(line, client=f"{line.client or 'engine'} on {name}"))
+
+    def heard(self, engine: str) -> int:
+        return int(self._memory.get(HEARD + engine) or b"0")

@@ -1,0 +1,62 @@
+"""Choose the entries of a boot menu to fall back to, when its default no longer boots. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+
+from plasmatui.model.system import Mark
+from plasmatui.nix.boot_entries import BootEntry
+from plasmatui.nix.boot_loader import Loader
+
+
+def system_of_entry(entry: BootEntry) -> str:
+    """Return the system that an entry starts. For a kernel image that does not show it, the entry's id stands in."""
+    return entry.init.removesuffix("/init") or entry.id
+
+
+def fallback_entries(loader: Loader, marks: Mapping[str, Mark], booted: Sequence[str]) -> list[BootEntry]:
+    """Return the entries that are worth a boot, the most promising one first. Each starts another system.
+
+    Systems that have `booted` come first, and the last of these before the others: the fault may be many updates old.
+    Then come the generations before the default, from the newest. As for a rollback, a system without a mark counts as
+    good, since another tool has deployed it. A generation after the default was left on purpose, so it comes last,
+    and only if it is known to have run healthy.
+    """
+    if loader.default is None:
+        return []
+    broken = system_of_entry(loader.default)
+    # GRUB's default has no number, but its system stands in the list of all generations, too.
+    own_entries = [entry for entry in loader.entries if system_of_entry(entry) == broken]
+    default = max(own_entries, key=lambda entry: entry.number)
+    recency = {system: place for place, system in enumerate(booted, 1)}
+
+    def is_later(entry: BootEntry) -> bool:
+        return entry.profile == default.profile and entry.number >= default.number
+
+    def promise(entry: BootEntry) -> tuple[bool, int, bool, int]:
+        last_boot = recency.get(system_of_entry(entry), 0)
+        return not is_later(entry), last_boot, entry.profile == default.profile, entry.number
+
+    found: dict[str, BootEntry] = {}
+    for entry in sorted(_generations(loader, marks, booted), key=promise, reverse=True):
+        system = system_of_entry(entry)
+        mark = marks.get(system, Mark.NONE)
+        has_failed = system == broken or mark in (Mark.REJECTED, Mark.UNTRIED)
+        if not has_failed and (mark is Mark.GOOD or not is_later(entry)):
+            found.setdefault(system, entry)
+    return list(found.values())
+
+
+def _generations(loader: Loader, marks: Mapping[str, Mark], booted: Collection[str]) -> list[BootEntry]:
+    """Return one entry for each generation. Its specialisations have the same number, and one of them is taken only if
+    the node has booted it. GRUB lists them after the generation's own entry."""
+
+    def preference(entry: BootEntry) -> tuple[bool, bool, bool]:
+        system = system_of_entry(entry)
+        return system in booted, system in marks, not entry.is_specialisation
+
+    generations: dict[tuple[str, int], list[BootEntry]] = {}
+    for entry in loader.entries:
+        if entry.number:
+            generations.setdefault((entry.profile, entry.number), []).append(entry)
+    return [max(entries, key=preference) for entries in generations.values()]

@@ -1,0 +1,89 @@
+"""Read `install.files`: files at any path of a new system, from a directory or from a command that writes them."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import stat
+import tempfile
+from pathlib import Path
+from typing import Final
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.command import CommandError
+from plasmatui.nix.extra_files import LARGEST, MOST_FILES, SecretsError
+from plasmatui.nix.job import remove_all
+from plasmatui.nix.key_placement import File, Files
+from plasmatui.nix.programs import run_local
+from plasmatui.nix.tools import tool_path
+from plasmatui.text import clean_line, last_lines
+from plasmatui.trace import private
+from plasmatui.trace.recording import withheld
+
+_IN_DIRECTORY: Final = ("sh", "-c", 'umask 022 && exec "$@"', "sh")
+
+
+async def site_files(node: str, inventory: Inventory) -> Files:
+    """Return a node's files. A command runs in an empty private directory, which is removed at once.
+
+    Raises:
+        SecretsError: they cannot be read, or the command fails.
+    """
+    settings = inventory.install
+    if settings.directory:
+        return await asyncio.to_thread(_read, Path(settings.directory.replace("{node}", node)), inventory)
+    if not settings.command:
+        return {}
+    argv, messages = [word.replace("{node}", node) for word in settings.command], bytearray()
+
+    def keep(data: bytes) -> None:
+        messages.extend(data)
+        del messages[:-4096]
+
+    directory = Path(tempfile.mkdtemp(prefix="plasmatui-files-", dir=_memory()))
+    try:
+        env = {**os.environ, "PATH": tool_path(inventory)}
+        with withheld(f"install.files: {private.program_name(argv)}"):
+            ran = await run_local((*_IN_DIRECTORY, *argv), env, keep, cwd=directory)
+        if ran.code != 0:
+            ended, lines = f"ended with code {ran.code}", last_lines(bytes(messages))
+            ended = private.quote(f"{ended}: ", lines[-1]) if lines else ended
+            raise SecretsError((f"`install.files`: {clean_line(argv[0], 200)} {ended}",))
+        return await asyncio.to_thread(_read, directory, None)
+    except CommandError as error:
+        raise SecretsError((f"`install.files`: {error.message}",)) from error
+    finally:
+        remove_all((str(directory),))
+
+
+def _memory() -> str | None:
+    """Return a directory whose files reach no disk, if there is one."""
+    runtime = os.environ.get("XDG_RUNTIME_DIR", "")
+    return runtime if os.access(runtime, os.W_OK) else None
+
+
+def _read(root: Path, inventory: Inventory | None) -> Files:
+    flake = inventory.flake_directory if inventory is not None else None
+    if flake is not None and root.resolve().is_relative_to(flake):
+        raise SecretsError((f"{root} is inside the flake {flake}, which nix copies where everybody can read it",))
+    files: Files = {}
+    size, todo = 0, [root]
+    try:
+        while todo:
+            for path in sorted(todo.pop().iterdir()):
+                info = path.lstat()
+                size += info.st_size
+                if len(files) >= MOST_FILES or size > LARGEST:
+                    raise SecretsError((f"`install.files` has more than {MOST_FILES} files or {LARGEST >> 20} MiB",))
+                if stat.S_ISDIR(info.st_mode):
+                    todo.append(path)
+                elif not stat.S_ISREG(info.st_mode):
+                    raise SecretsError(
+                        (f"{clean_line(str(path), 300)} is not a plain file; put the file itself there",)
+                    )
+                content = path.read_bytes() if stat.S_ISREG(info.st_mode) else None
+                files[f"/{path.relative_to(root)}"] = File(info.st_mode & 0o777, content)
+    except OSError as error:
+        name = clean_line(str(error.filename or root), 300)
+        raise SecretsError((f"{name}: {error.strerror or error}; see `install.files` in the inventory",)) from error
+    return files

@@ -1,0 +1,176 @@
+"""Plans the recovery from a backup of a cluster whose voters have all lost their data.
+
+The data of each voter lists all voters, and there is no documented way to start a cluster from one of them. So each
+voter gets its own archive back, and all start together, as after a power failure of the whole cluster. etcd is
+different: all its members are restored from the same snapshot.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from plasmatui.backups.choose import choose
+from plasmatui.backups.manifest import Backup, BackupError, Part
+from plasmatui.cluster.calls import members_call
+from plasmatui.inventory.inventory import NO_UNIT
+from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
+from plasmatui.model.operation import NodePlan, Order, RecoverClusterOrder, Step
+from plasmatui.model.step import Effect, Phase
+from plasmatui.operations.backup import restore_plan
+from plasmatui.operations.backup.node_data import usual_directory
+from plasmatui.operations.runner.interfaces import Judgement
+from plasmatui.operations.runner.rollout import Waves
+from plasmatui.operations.runner.site_access import Site
+
+if TYPE_CHECKING:
+    from plasmatui.cluster.raft import RaftGroup
+
+TOGETHER_LIMIT: Final = 86400.0
+READ_LIMIT: Final = 120.0
+
+
+def steps(order: RecoverClusterOrder, node: str, site: Site) -> tuple[Step, ...]:
+    """Return the steps: unpack beside the old data, stop all services, swap the data, start all services."""
+    try:
+        parts = restore_plan.parts_of(restore_plan.manifest_of(order.backup, node, site), (), group=True)
+    except BackupError:  # reported by `look`
+        parts = ()
+    return _steps(order, node, parts, site)
+
+
+def _steps(order: RecoverClusterOrder, node: str, parts: tuple[Part, ...], site: Site) -> tuple[Step, ...]:
+    ssh = f"ssh {node} "
+    units = {part.service: _unit(part, site) for part in parts}
+    loaded = {part.service: restore_plan.is_loaded(part, site) for part in parts}
+    back = tuple(restore_plan.back_step(part, units[part.service], ssh) for part in parts)
+    return (
+        *restore_plan.first_steps(order.backup, node),
+        Step(
+            "check-cluster",
+            "Check that the raft groups are lost: none has a leader",
+            f"{members_call(site.inventory())} of each voter",
+            READ_LIMIT,
+        ),
+        *(step for part in parts for step in restore_plan.copy_steps(part, ssh, loaded=loaded[part.service])),
+        *(restore_plan.stop_step(part, units[part.service], ssh, guarded=False) for part in reversed(parts)),
+        *(restore_plan.place_step(part, ssh) for part in parts),
+        Step(
+            "wait-others",
+            "Wait until all voters are ready: they start together",
+            "-",
+            TOGETHER_LIMIT,
+            effect=Effect.QUEUES,
+        ),
+        *(
+            step
+            for part in parts
+            for step in restore_plan.start_steps(part, units[part.service], ssh, loaded=loaded[part.service])
+        ),
+        Step(
+            "read-back",
+            "Verify the restore: read the backup's marker key, and compare its SHA-256 with the manifest",
+            "GET /v1/kv/plasmatui-backup",
+            READ_LIMIT,
+            phase=Phase.CHECK,
+        ),
+        *(
+            msgspec.structs.replace(step, precondition="something failed before the first service was started")
+            for step in back
+        ),
+    )
+
+
+def _unit(part: Part, site: Site) -> str:
+    known = site.inventory().services.get(part.service)
+    return known.unit_name if known is not None else part.unit
+
+
+def waves_of(order: RecoverClusterOrder, nodes: tuple[str, ...], site: Site) -> Waves:
+    """Return a single wave with all nodes."""
+    return (nodes,)
+
+
+def chosen(order: RecoverClusterOrder, nodes: Collection[str], site: Site) -> Backup:
+    """Return the backup to use. Raises BackupError if there is none."""
+    if not Path(order.backup).is_absolute():
+        raise BackupError(f"the directory {order.backup!r} is not absolute")
+    inventory = site.inventory()
+    voters = tuple(node.name for node in inventory.nodes.values() if node.voter)
+    return choose(Path(order.backup), inventory.cluster, nodes, voters)
+
+
+async def look(
+    order: RecoverClusterOrder, plans: tuple[NodePlan, ...], site: Site
+) -> tuple[Order, tuple[NodePlan, ...]]:
+    """Choose the backup. Add to each plan what the node gets. Leave out nodes that the backup does not contain."""
+    names = tuple(plan.node for plan in plans)
+    order = RecoverClusterOrder(order.backup or usual_directory(site.inventory()))
+    try:
+        backup = await asyncio.to_thread(chosen, order, names, site)
+    except BackupError as error:
+        return order, tuple(NodePlan(plan.node, skipped=str(error)) for plan in plans)
+    order = RecoverClusterOrder(backup.directory)
+    return order, tuple(_look(order, plan, backup, site) for plan in plans)
+
+
+def _look(order: RecoverClusterOrder, plan: NodePlan, backup: Backup, site: Site) -> NodePlan:
+    node = plan.node
+    manifest = backup.nodes.get(node)
+    parts = restore_plan.parts_of(manifest, (), group=True) if manifest is not None else ()
+    if manifest is None or not parts:
+        return NodePlan(node, skipped=f"{node}: the backup has no data of its services")
+    for part in parts:
+        known = site.inventory().services.get(part.service)
+        if known is not None and known.unit == NO_UNIT:
+            text = f"systemd does not run {part.service}: restore it by hand with etcdutl snapshot restore"
+            return NodePlan(node, skipped=f"{node}: {text}")
+    others = sorted({voter for part in parts if part.raft for voter in part.raft.voters} - set(backup.nodes))
+    notes = [
+        *plan.notes,
+        *restore_plan.notes_of(node, manifest, parts, alone=False),
+    ]
+    if others:
+        notes.append(
+            f"not in the backup: {', '.join(others)}. Afterwards, make them new members with `plasmatui replace`"
+        )
+    return NodePlan(node, _steps(order, node, parts, site), "", tuple(notes))
+
+
+async def judge(nodes: tuple[str, ...], site: Site) -> Judgement:
+    """Return why the cluster must not be recovered ("" if it is lost), and the state of each raft group."""
+    from plasmatui.cluster.members import read_groups
+
+    groups = await read_groups(site.cluster())
+    override = "--override-quorum CLUSTER recovers it anyway, and the groups' current data is moved aside"
+    refused, notes = why_alive(groups), tuple(_told(group) for group in groups)
+    if not refused:
+        return Judgement(notes=notes)
+    verdict = GuardVerdict(dict.fromkeys(nodes, GuardRefusal(GuardName.QUORUM, refused)))
+    return Judgement(f"{refused}; {override}", notes, verdict)
+
+
+def why_alive(groups: tuple[RaftGroup, ...]) -> str:
+    """Return in words which group has a leader or could elect one, or "" if all are lost. Pure."""
+    for group in groups:
+        healthy = [member.node for member in group.voters if member.healthy and member.answers]
+        if group.leader:
+            others = "To repair a single node, use `plasmatui restore`, `reprovision` or `replace`"
+            return f"{group.name} is running, led by {group.leader}: {others}"
+        if group.voters and len(healthy) * 2 > len(group.voters):
+            return (
+                f"{group.name}: {', '.join(healthy)} are healthy and form a majority. Wait until they have elected a "
+                "leader"
+            )
+    return ""
+
+
+def _told(group: RaftGroup) -> str:
+    if not group.readable:
+        return f"{group.name}: no member answers"
+    healthy = sum(member.healthy for member in group.voters)
+    return f"{group.name}: {healthy} of {len(group.voters)} voters healthy, leader {group.leader or 'none'}"

@@ -1,0 +1,281 @@
+"""Changes the password of a BMC. At every moment, the one that works is in the inventory or in a file that the
+operation names."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import secrets
+import string
+from collections import Counter
+from pathlib import Path
+
+from plasmatui.bmc import password_check
+from plasmatui.bmc.controller import BmcError, Controller, PasswordChangeError
+from plasmatui.bmc.credentials import secret_of
+from plasmatui.bmc.password_check import Answer, Which
+from plasmatui.bmc.retries import retried
+from plasmatui.inventory.secrets import Secret
+from plasmatui.inventory.text.edit import Editor
+from plasmatui.model.operation import NodePlan, Step
+from plasmatui.model.orders.bmc import SetBmcPasswordOrder
+from plasmatui.model.step import Effect, Phase
+from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
+from plasmatui.operations.kind import does
+from plasmatui.operations.runner import canary
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.journal_keys import UNPROVEN_LOGIN
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Change, Site
+from plasmatui.operations.runner.timeouts import ASK_LIMIT
+from plasmatui.paths import UnsafeDirectoryError, make_private, portable
+
+LENGTH = 16
+"""The most that every IPMI BMC stores (IPMI 2.0, section 22.30)."""
+_KINDS = ("abcdefghijkmnopqrstuvwxyz", "ABCDEFGHJKLMNPQRSTUVWXYZ", "23456789", "-_")
+SETTLE = 2.0
+"""Seconds that a BMC gets to take the old password back."""
+
+
+def new_password() -> str:
+    """Return a random password that the usual rules accept: a letter first, all kinds of characters, none twice in a
+    row."""
+    while True:
+        found = "".join(secrets.choice("".join(_KINDS)) for _ in range(LENGTH))
+        doubled = any(found[index] == found[index - 1] for index in range(1, LENGTH))
+        if found[0].isalpha() and not doubled and all(set(kind) & set(found) for kind in _KINDS):
+            return found
+
+
+def _directory(order: SetBmcPasswordOrder, site: Site) -> Path:
+    inventory = site.inventory()
+    return Path(order.directory or Path(inventory.secrets or inventory.path.parent / "secrets") / "bmc").absolute()
+
+
+def steps(order: SetBmcPasswordOrder, node: str, site: Site) -> tuple[Step, ...]:
+    file = f"{_directory(order, site)}/{node}-OPERATION"
+    known = node in site.inventory().bmcs
+    change, login = (site.machines.describe(node, what) if known else "-" for what in ("set-password", "power"))
+    return (
+        Step("find-password", "Log in. If an earlier change failed, try its password first", login, 2 * ASK_LIMIT),
+        canary.WAIT,
+        Step("make-password", "Write a random password to a new file", f"write {file}, mode 0600", 60.0),
+        Step(
+            "set-password",
+            "Set it on the BMC",
+            change,
+            password_check.LONGEST + 3 * ASK_LIMIT,
+            proof="a login with it",
+            effect=Effect.HARMLESS,
+            phase=Phase.CHANGE,
+        ),
+        Step(
+            "verify-password",
+            "Try the new password for up to three minutes, and put the old one back if it fails",
+            login,
+            password_check.LONGEST + 3 * ASK_LIMIT,
+            phase=Phase.CHECK,
+        ),
+        amend_step("Write the path of the password file into the inventory"),
+    )
+
+
+def _naming(node: str, file: str, site: Site) -> Change:
+    def change(editor: Editor) -> None:
+        editor.set_bmc_setting(node, "password", {"file": portable(Path(file), site.inventory().path.parent)})
+
+    return change
+
+
+async def look(
+    order: SetBmcPasswordOrder, plans: tuple[NodePlan, ...], site: Site
+) -> tuple[SetBmcPasswordOrder, tuple[NodePlan, ...]]:
+    """Leave out nodes whose change would lock others out, or could not be written to the inventory."""
+    bmcs, flake = site.inventory().bmcs, site.inventory().flake_directory
+    public = flake is not None and _directory(order, site).resolve().is_relative_to(flake)
+    accounts = Counter((bmc.address, bmc.port, bmc.username) for bmc in bmcs.values())
+    found = []
+    for plan in plans:
+        node, bmc = plan.node, bmcs.get(plan.node)
+        if plan.skipped:
+            found.append(plan)
+        elif bmc is None:
+            found.append(NodePlan(node, skipped=f"{node}: the inventory names no BMC for it", error="no-bmc"))
+        elif public:
+            why = (
+                f"{node}: the password would be stored in the flake, which nix makes readable for everybody. "
+                "Choose another place with --dir."
+            )
+            found.append(NodePlan(node, skipped=why, error="refused"))
+        elif accounts[bmc.address, bmc.port, bmc.username] > 1:
+            why = (
+                f"{node}: other nodes use the same account of this BMC, and would be locked out. Change the password "
+                "by hand."
+            )
+            found.append(NodePlan(node, skipped=why, error="refused"))
+        else:
+            found.append(
+                await previewed(plan, _naming(node, f"{_directory(order, site)}/{node}-OPERATION", site), site)
+            )
+    return order, tuple(found)
+
+
+# It needs no working session of the engine: a new BMC may refuse everything but this.
+@does(SetBmcPasswordOrder, steps, look=look, bmc=False)
+async def set_bmc_password(work: NodeWork, order: SetBmcPasswordOrder) -> None:
+    begun = work.history.was_begun("set-password")
+    if begun:
+        work.done_before("find-password")
+    elif file := await work.look("find-password", lambda: _earlier_password(work, order)):
+        for step in (canary.WAIT.id, "make-password", "set-password", "verify-password"):
+            work.skip(step, "the BMC accepts the new password from the earlier, failed change")
+        await _adopt(work, file)
+        return
+    async with canary.turn(work, begun=begun):
+        directory = _directory(order, work.site)
+        file = await work.remember("make-password", lambda: asyncio.to_thread(_write, work, directory), str)
+        with work.site.machines.paused(work.node):
+            await _change(work, file)
+
+
+async def _earlier_password(work: NodeWork, order: SetBmcPasswordOrder) -> str:
+    """Return the file of a failed change if the BMC has its password, and "" if it has the inventory's.
+
+    Raises:
+        BmcError, NodeFailedError: no login works, so nothing is sent.
+    """
+    file = await asyncio.to_thread(_unproven, work, work.site.memory.get(UNPROVEN_LOGIN + work.node), order)
+    if file:
+        refusal = await _refusal(work, Secret(file=file))
+        if refusal is None:
+            return file
+        if refusal.id not in ("bmc-auth", "bmc-login"):
+            raise refusal
+    refusal = await _refusal(work, None)
+    # A new BMC may accept the login and then refuse everything but the change.
+    if refusal is None or isinstance(refusal, PasswordChangeError) or refusal.id == "rejected":
+        return ""
+    kept = f". The password in {file} does not work either. Keep that file" if file else ""
+    raise NodeFailedError(refusal.id, f"{refusal.message}{kept}")
+
+
+def _unproven(work: NodeWork, noted: bytes | None, order: SetBmcPasswordOrder) -> str:
+    """Return the file of a password that was sent and never proven, "" for none."""
+    file = os.fsdecode(noted or b"")
+    if noted is None and work.again:  # versions up to 0.3 noted nothing
+        name = re.compile(re.escape(f"{work.node}-{work.mark.rstrip(string.digits)}") + "[0-9]+")
+        found = [path for path in _directory(order, work.site).glob("*") if name.fullmatch(path.name)]
+        file = str(max(found, key=lambda path: path.stat().st_mtime, default=""))
+    bmc = work.site.inventory().bmcs.get(work.node)
+    return "" if bmc is None or bmc.password.file == file else file
+
+
+async def _change(work: NodeWork, file: str) -> None:
+    new, answer = Secret(file=file), Answer.UNKNOWN
+    refusal = ""
+    session = work.site.machines.own_session(work.node)
+
+    async def send() -> None:
+        nonlocal answer, refusal
+        password = await secret_of(new, work.node)
+        try:
+            await retried(lambda: session.set_password(password))
+            answer = Answer.ACCEPTED
+        except BmcError as error:
+            answer, refusal = Answer.UNKNOWN if error.lost else Answer.REFUSED, error.message
+            work.log(f"{error.message}. The next logins will show whether the password was changed")
+
+    async def changed() -> bool:
+        return await _which(work, session, new, Answer.UNKNOWN) is Which.NEW
+
+    await work.check_plan()  # the last moment at which a cancel leaves no doubt about the password
+    with work.uncancelled():
+        work.site.memory.put(UNPROVEN_LOGIN + work.node, os.fsencode(file))
+        try:
+            await work.act("set-password", send, seen=changed)
+            await work.look("verify-password", lambda: _verify(work, session, new, answer, refusal))
+        finally:
+            await session.close()
+        await _adopt(work, file)
+
+
+async def _adopt(work: NodeWork, file: str) -> None:
+    try:
+        await amend(work, _naming(work.node, file, work.site))
+    except NodeFailedError as error:
+        raise NodeFailedError(error.id, f"{error.message}. The BMC has the password in {file}") from error
+    work.site.memory.put(UNPROVEN_LOGIN + work.node, b"")
+    work.update(after=f"password in {file}")
+
+
+def _write(work: NodeWork, directory: Path) -> str:
+    """Write a new password to this operation's own file, and wait until both are on the disk. One that an
+    interrupted run has written is kept."""
+    path = directory / f"{work.node}-{work.mark}"
+    try:
+        make_private(directory)
+        if path.exists() and path.stat().st_size > LENGTH:
+            return str(path)
+        with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600), "w", encoding="ascii") as file:
+            file.write(f"{new_password()}\n")
+            file.flush()
+            os.fsync(file.fileno())
+        folder = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            os.fsync(folder)
+        finally:
+            os.close(folder)
+    except (OSError, UnsafeDirectoryError) as error:
+        raise NodeFailedError(
+            "refused", f"{work.node}: nothing was changed, since {path} cannot be written: {error}"
+        ) from error
+    return str(path)
+
+
+async def _refusal(work: NodeWork, password: Secret | None) -> BmcError | None:
+    """Log in anew, and return why that failed. None as password: the inventory's."""
+    session = work.site.machines.own_session(work.node, password)
+    try:
+        await retried(session.connect)
+    except BmcError as error:
+        return error
+    finally:
+        await session.close()
+    return None
+
+
+async def _verify(work: NodeWork, session: Controller, new: Secret, answer: Answer, refusal: str) -> None:
+    """Raises `NodeFailedError`, which says which password works, if the new one does not."""
+    if await _which(work, session, new, answer) is Which.OLD:
+        why = refusal or f"{work.node}: its BMC rejects a login with the new password"
+        raise NodeFailedError("rejected", f"{why}. The old password still works, and stays in the inventory")
+
+
+async def _which(work: NodeWork, session: Controller, new: Secret, answer: Answer) -> Which:
+    """Return the password that the BMC has. Raises `NodeFailedError` if no login works."""
+    found = await password_check.which_works(
+        lambda which: _refusal(work, new if which is Which.NEW else None), answer, work.progress
+    )
+    if isinstance(found, Which):
+        return found
+    if found.id == "bmc-auth" and await _put_back(work, session):
+        return Which.OLD
+    raise NodeFailedError(
+        found.id,
+        f"{found.message}. The old password does not work either. The new one is in {new.file}. Keep that file",
+        remedy=(
+            "Keep the new password's file. A retry tries that password again, and changes the inventory if it works."
+        ),
+    )
+
+
+async def _put_back(work: NodeWork, session: Controller) -> bool:
+    """Whether the old password could be restored. The BMC may have cut the new one short, and kept the session."""
+    try:
+        await session.set_password(await secret_of(session.target.password, work.node))
+    except BmcError as error:
+        work.log(f"the old password could not be put back: {error.message}")
+        return False
+    await asyncio.sleep(SETTLE)
+    return await _refusal(work, None) is None

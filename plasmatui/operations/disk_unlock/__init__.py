@@ -1,0 +1,1 @@
+"""Unlocks encrypted disks while a node boots."""

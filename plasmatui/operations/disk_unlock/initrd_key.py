@@ -1,0 +1,90 @@
+"""Gives a node that was installed without it the host key of its initrd, once its profile says `disk_unlock: ssh`.
+
+NixOS cannot write the boot loader's entries for a system whose initrd lacks that file (install-grub.pl: "failed to
+create initrd secrets").
+"""
+
+from __future__ import annotations
+
+import asyncio
+import posixpath
+from pathlib import Path
+
+from plasmatui.inventory import initrd
+from plasmatui.model.command import CommandFailedError
+from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.update.generations import LIMIT
+from plasmatui.remote.answers import until_answered
+from plasmatui.remote.retrying import ask
+from plasmatui.text import last_lines
+
+_STEP = "initrd-key"
+
+
+def initrd_key_steps(node: str, site: Site) -> tuple[Step, ...]:
+    """Return the step of `send_initrd_key`, if the node needs it."""
+    inventory = site.inventory()
+    if not inventory.secrets or initrd.chosen_unlock(inventory, inventory.nodes[node]) != initrd.OVER_SSH:
+        return ()
+    text = "Give it the host key for unlocking its disk over SSH, unless it has one"
+    command = f"ssh {node} write {initrd.HOST_KEY_PATH}"
+    return (Step(_STEP, text, command, 2 * LIMIT, effect=Effect.HARMLESS, repeatable=True),)
+
+
+async def send_initrd_key(work: NodeWork) -> None:
+    """Run the step, unless the node is being changed already and may not answer.
+
+    Raises:
+        NodeFailedError: "secrets": the key cannot be kept on this host.
+    """
+    if work.is_planned(_STEP) and (work.history.was_done(_STEP) or not work.committed):
+        await work.act(_STEP, lambda: _send(work))
+
+
+async def _send(work: NodeWork) -> None:
+    from plasmatui.nix.extra_files import SecretsError, initrd_host_key, require_secrets
+
+    if await _has_key(work):
+        await _compare(work)
+        return
+    try:
+        await asyncio.to_thread(require_secrets, work.site.inventory())
+        key = await asyncio.to_thread(initrd_host_key, Path(work.site.inventory().secrets, work.node))
+    except SecretsError as error:
+        raise NodeFailedError("secrets", f"{work.node}: {'; '.join(error.problems)}", error.problems) from error
+    host = system(work)
+    await ask(host, ("mkdir", "-p", "-m", "700", posixpath.dirname(initrd.HOST_KEY_PATH)), limit=LIMIT, check=True)
+    await until_answered(lambda: host.put(key, initrd.HOST_KEY_PATH, mode=0o600, limit=LIMIT))
+
+
+async def _has_key(work: NodeWork) -> bool:
+    """Only a clear "no" lets a key be written."""
+    argv = ("test", "-s", initrd.HOST_KEY_PATH)
+    ran = await ask(system(work), argv, limit=LIMIT)
+    if ran.status not in (0, 1):
+        raise CommandFailedError(work.node, argv, ran.status, last_lines(ran.err))
+    return ran.status == 0
+
+
+async def _compare(work: NodeWork) -> None:
+    """Warn if this host would not recognise the node's initrd. Another host may, so the node's key stays."""
+    from plasmatui.flake.deployed import text_of
+    from plasmatui.nix.recipients import ssh_public
+
+    file = Path(work.site.inventory().secrets, work.node, initrd.HOST_KEY)
+    ours = ssh_public((await asyncio.to_thread(text_of, file)).encode(errors="replace"))
+    if ours:
+        theirs = await until_answered(lambda: system(work).get(initrd.HOST_KEY_PATH, limit=LIMIT))
+        if ssh_public(theirs) == ours:
+            return
+    warning = (
+        f"its initrd keeps a host key that is not in {file}, so this host cannot unlock its disk. Copy that file from "
+        f"the host that installed it, or from {initrd.HOST_KEY_PATH} on the node"
+    )
+    work.log(warning)
+    work.update(message="; ".join(filter(None, (work.record.message, warning))))

@@ -1,0 +1,209 @@
+"""The two ways to open a node's encrypted disk without a person: SSH into its initrd, and the site's hook `unlock`.
+
+Nothing is ever typed into a console: IPMI protects it badly, and consoles are recorded.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shlex
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.base import masking
+from plasmatui.inventory import initrd
+from plasmatui.inventory.inventory import Inventory, OwnCommand
+from plasmatui.model.command import CommandError
+from plasmatui.operations.custom_commands import try_command, unusable, words_for
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.text import last_lines
+from plasmatui.workloads import hooks
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+    from plasmatui.remote.hosts import Hosts
+
+INTERVAL: Final = 5.0
+
+REFUSED_LOGIN_INTERVAL: Final = 15.0
+"""sshd shuts a host out that keeps failing to log in (PerSourcePenalties)."""
+
+OPEN_TIMEOUT: Final = 120.0
+"""Seconds for trying a passphrase. cryptsetup aims at 2 s for each of up to 32 key slots (cryptsetup-luksFormat(8))."""
+
+
+@dataclass(frozen=True)
+class Keys:
+    """What opens a node's disk over SSH.
+
+    Attributes:
+        host_key: the public host key of its initrd. passphrase: as disko gave it to cryptsetup.
+    """
+
+    host_key: str
+    passphrase: bytes = field(repr=False)
+    passphrase_file: Path
+
+
+def has_keys(inventory: Inventory, node: str) -> bool:
+    """Whether the node's secrets have both keys, and its profile does not forbid their use."""
+    if not inventory.secrets or initrd.chosen_unlock(inventory, inventory.nodes[node]) == initrd.ON_CONSOLE:
+        return False
+    with contextlib.suppress(OSError):
+        return all(Path(inventory.secrets, node, name).is_file() for name in (initrd.HOST_KEY, initrd.DISK_KEY))
+    return False
+
+
+def read_keys(inventory: Inventory, node: str) -> Keys:
+    """Read the keys of a node that `has_keys`.
+
+    Raises:
+        CommandError: "secrets": one cannot be read or used.
+    """
+    from plasmatui.nix.recipients import ssh_public
+
+    host_key, disk_key = (Path(inventory.secrets, node, name) for name in (initrd.HOST_KEY, initrd.DISK_KEY))
+    try:
+        public, passphrase = ssh_public(host_key.read_bytes()), initrd.passphrase_in(disk_key.read_bytes())
+    except OSError as error:
+        raise CommandError("secrets", f"{error.filename} cannot be read: {error.strerror}") from None
+    if not public:
+        raise CommandError("secrets", f"{host_key} is not an SSH private key without a passphrase")
+    if not passphrase:
+        raise CommandError("secrets", f"{disk_key} is not one line of text")
+    masking.add(passphrase.decode(errors="surrogateescape"))
+    return Keys(public, passphrase, disk_key)
+
+
+def hooks_for(inventory: Inventory, node: str) -> dict[str, OwnCommand]:
+    """Return the node's hooks `unlock` by their place in the inventory."""
+    found = hooks.hooks_of(inventory, node).items()
+    return {hooks.label(service, "unlock"): each["unlock"] for service, each in found if "unlock" in each}
+
+
+def can_unlock(inventory: Inventory, node: str) -> bool:
+    """Whether there is a way to open the node's disk without a person."""
+    return has_keys(inventory, node) or bool(hooks_for(inventory, node))
+
+
+@contextlib.asynccontextmanager
+async def _initrd_of(node: str, hosts: Hosts, keys: Keys) -> AsyncIterator[Host]:
+    host = hosts.initrd(node, keys.host_key, initrd.PORT)
+    try:
+        yield host
+    finally:
+        await host.shut("the initrd is no longer needed")
+
+
+async def is_in_initrd(node: str, site: Site) -> bool:
+    """Whether the node's initrd answers on SSH and asks for the passphrase. This needs no console."""
+    return await initrd_asks(node, site.inventory(), site.hosts)
+
+
+async def initrd_asks(node: str, inventory: Inventory, hosts: Callable[[], Hosts]) -> bool:
+    """The same for monitoring, which has no `Site`."""
+    if not has_keys(inventory, node):
+        return False
+    try:
+        keys = await asyncio.to_thread(read_keys, inventory, node)
+        async with _initrd_of(node, hosts(), keys) as host:
+            return (await host.run((initrd.COMMAND, "--asks"), limit=INTERVAL * 3)).status == 0
+    except CommandError:
+        return False
+
+
+class Unlocker:
+    """Tries to open the disk during one boot.
+
+    Attributes:
+        opened: the initrd has confirmed that the disk is open.
+        rejected: it has refused the passphrase that we hold. That one is not sent again.
+        failures: why the last attempt of each way failed.
+    """
+
+    def __init__(self, work: NodeWork) -> None:
+        self.opened = False
+        self.failures: dict[str, str] = {}
+        self._work = work
+        self._rejected = b""
+
+    @property
+    def rejected(self) -> bool:
+        return bool(self._rejected) and not self.opened
+
+    async def run(self, prompted: asyncio.Event) -> None:
+        """Try every way until it succeeds. `prompted` is set when the console shows the prompt."""
+        inventory, node = self._work.site.inventory(), self._work.node
+        async with asyncio.TaskGroup() as ways:
+            if has_keys(inventory, node):
+                ways.create_task(self._over_ssh(), name=f"unlock {node} over SSH")
+            for place, hook in hooks_for(inventory, node).items():
+                ways.create_task(self._by_hook(place, hook, prompted), name=f"{place} of {node}")
+
+    async def _over_ssh(self) -> None:
+        from plasmatui.remote.connection_errors import ConnectError, Why
+
+        while not self.opened:
+            interval = INTERVAL
+            try:
+                await self._send_passphrase()
+            except CommandError as error:
+                why = error.why if isinstance(error, ConnectError) else None
+                if why is Why.HOST_KEY:
+                    reason = f"the host key on port {initrd.PORT} is not {initrd.HOST_KEY}, so no passphrase was sent"
+                else:
+                    reason = error.fault
+                # For most of a boot nothing listens there, which is not worth a line in the log.
+                self._failed("ssh", reason, log=why not in (Why.REFUSED, Why.UNREACHABLE, Why.SILENT))
+                interval = REFUSED_LOGIN_INTERVAL if why in (Why.DENIED, Why.HOST_KEY) else INTERVAL
+            await asyncio.sleep(interval)
+
+    async def _send_passphrase(self) -> None:
+        work = self._work
+        keys = await asyncio.to_thread(read_keys, work.site.inventory(), work.node)
+        if keys.passphrase == self._rejected:
+            return
+        async with _initrd_of(work.node, work.site.hosts(), keys) as host:
+            if (await host.run((initrd.COMMAND, "--asks"), limit=INTERVAL * 3)).status == initrd.NOT_ASKED:
+                return
+            # Before the answer: the initrd may end, and sshd with it, as soon as the disk is open.
+            work.log(f"sending {initrd.DISK_KEY} to its initrd, which has shown the right host key")
+            work.audit(f"ssh -p {initrd.PORT} {work.node} {initrd.COMMAND} < {initrd.DISK_KEY}", before="", after="")
+            done = await host.run((initrd.COMMAND,), limit=OPEN_TIMEOUT, input=keys.passphrase + b"\n")
+        if done.status == 0:
+            self.opened = True
+            self.failures.pop("ssh", None)
+            work.log("its disk is unlocked")
+        elif done.status == initrd.REJECTED:
+            self._rejected = keys.passphrase
+            self._failed("ssh", f"{keys.passphrase_file} does not unlock the disk")
+        elif done.status != initrd.NOT_ASKED:
+            output = "".join(last_lines(done.err)[-1:])
+            self._failed("ssh", f"{initrd.COMMAND} in its initrd exited with status {done.status}: {output}")
+
+    async def _by_hook(self, place: str, hook: OwnCommand, prompted: asyncio.Event) -> None:
+        work = self._work
+        if why := unusable(place, hook, work.node, work.site.inventory()):
+            self._failed(place, why)
+            return
+        # A hook that found nothing to do before the prompt appeared has opened nothing, and gets a second turn.
+        while True:
+            if why := await try_command(work, hook):
+                self._failed(place, f"{place}: {why}")
+                await asyncio.sleep(INTERVAL)
+                continue
+            self.failures.pop(place, None)
+            work.log(f"{place} has succeeded")
+            work.audit(shlex.join(words_for(hook, work.node, work.site.inventory())), before="", after="")
+            if prompted.is_set():
+                return
+            await prompted.wait()
+
+    def _failed(self, way: str, reason: str, *, log: bool = True) -> None:
+        if log and self.failures.get(way) != reason:
+            self._work.log(reason)
+        self.failures[way] = reason

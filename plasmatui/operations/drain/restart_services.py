@@ -1,0 +1,105 @@
+"""Restarts the services that an operation stopped, if the node could not be taken out of service completely."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Iterable
+from typing import Final
+
+from plasmatui.model.event import LifecycleChanged
+from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect
+from plasmatui.model.words import Lifecycle
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.ssh import system
+from plasmatui.remote.retrying import ask
+
+STEP = "start-again"
+SYSTEMCTL_LIMIT: Final = 60.0
+WELL_LIMIT: Final = 60.0
+"""Seconds to wait until the restarted services are healthy."""
+
+PACE: Final = 1.0
+
+
+def again_step(node: str, units: Iterable[str]) -> Step:
+    """Return the step that starts the services again."""
+    return Step(
+        STEP,
+        "If the drain fails, start the stopped services again",
+        f"ssh {node} systemctl start {' '.join(units)}",
+        WELL_LIMIT + SYSTEMCTL_LIMIT * 3,
+        precondition="a step failed or was cancelled, or a raft group is unhealthy without the node",
+        effect=Effect.STARTS_SERVICE,
+        repeatable=True,
+    )
+
+
+@contextlib.asynccontextmanager
+async def out_or_running(work: NodeWork) -> AsyncIterator[None]:
+    """Wrap the steps that take a node out of service. If they fail or are cancelled, start the stopped services
+    again, and add the node's state to the error.
+
+    Raises:
+        NodeFailedError, NodeLeftError: those of the enclosed steps.
+    """
+    try:
+        if work.history.was_begun(STEP):
+            text = f"{work.node}: the engine was restarted before the node was out of service"
+            raise NodeFailedError("uncertain", text)
+        yield
+    except NodeFailedError as error:
+        raise NodeFailedError(error.id, f"{error.message}{await _back(work)}", error.evidence, error.remedy) from None
+    except NodeLeftError as error:
+        raise NodeLeftError(f"{error}{await _back(work)}") from None
+
+
+async def _back(work: NodeWork) -> str:
+    """Start what was stopped. Return the node's state as the end of a sentence, or "" if nothing had been done to
+    it."""
+    if not work.history.drained() and not work.history.stopped():
+        return ""
+    if work.machine_faults and not work.history.stopped():  # nothing runs on it, and `undrain` cannot help yet
+        return ""
+    stopped = work.history.stopped()
+    text = "none of its services was stopped"
+    if stopped:
+        with work.uncancelled():
+            try:
+                await work.act(STEP, lambda: _start(work, stopped))
+                text = f"{', '.join(stopped)} were started again"
+            except NodeFailedError as error:
+                text = f"{', '.join(stopped)} may still be stopped ({error.message})"
+                if not work.site.state(work.node).is_drained:  # monitoring would take them for failed services
+                    work.tell(LifecycleChanged(Lifecycle.DRAINING, ("cordoned",)))
+    facts = work.site.state(work.node).facts.workloads
+    open_ = [each.service for each in facts if each.kind in ("kubernetes", "slurm") and not each.cordoned]
+    gets = f"may still get new work from {' and '.join(open_)}" if open_ else "gets no new work"
+    return f"; {text}, and the node {gets}. To put it back into service, run `plasmatui undrain {work.node}`."
+
+
+async def _start(work: NodeWork, services: tuple[str, ...]) -> None:
+    """Start the services, and wait for a limited time until they are healthy.
+
+    Raises:
+        CommandError: the node does not answer, or a service does not start.
+    """
+    from plasmatui.cluster.health import HealthChecks
+    from plasmatui.cluster.services import shown_started, start_steps
+
+    host, clients = system(work), work.site.cluster()
+    steps = start_steps(services, work.site.inventory())
+    for step in steps:
+        await ask(host, ("systemctl", "reset-failed", "--", step.unit), limit=SYSTEMCTL_LIMIT)
+        await ask(host, ("systemctl", "start", "--", step.unit), limit=SYSTEMCTL_LIMIT, check=True)
+    checks = HealthChecks(clients)
+    end = asyncio.get_running_loop().time() + WELL_LIMIT
+    for step in steps:
+        async for _ in Polls(PACE, end - asyncio.get_running_loop().time()):
+            if (seen := await shown_started(clients, checks, work.node, step.service)).ok is not False:
+                break
+            work.progress(seen.message)
+        work.log(seen.message)

@@ -1,0 +1,1 @@
+"""Decides whether a node is healthy after a change or a reboot."""

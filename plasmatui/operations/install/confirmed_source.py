@@ -1,0 +1,89 @@
+"""Keeps an installation with the source that was confirmed: the locked flake, plus the files that plasmatui wrote
+for the node since."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from pathlib import Path
+
+from plasmatui.flake.deployed import layouts_in, text_of
+from plasmatui.flake.edits import State, conflict_text, state_of
+from plasmatui.flake.generated import files_of, is_generated
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.nix.hardware import MARK
+from plasmatui.operations.install.hardware import FILE
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.flake_locking import as_checkout, copy_flake, reference_to, with_source
+from plasmatui.operations.runner.flake_regeneration import refresh_flake
+from plasmatui.operations.runner.local_jobs import last_argv
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.pxe.render.quoting import RefusedError
+from plasmatui.pxe.render.site import SiteError
+
+
+async def add_hardware(work: NodeWork, *, written: bool) -> bool:
+    """Build from now on with the files that plasmatui wrote for the node: its hardware, and the configuration of a
+    generated flake. Return whether that is another source. To lock the flake again would also take what others have
+    saved since, so the locked one is copied.
+
+    Args:
+        written: the file was changed just now.
+    """
+    directory, flake = work.site.inventory().flake_directory, work.flake
+    if flake is None or directory is None:
+        return written
+    copy = work.site.jobs / str(work.number) / work.node / "flake"
+    source = copy if work.site.inventory().locked_flake == reference_to(copy, flake) else Path(flake.path)
+    inventory = (work.site.latest or work.site.inventory)()
+    files = await asyncio.to_thread(_newer_files, work.node, inventory, directory, source / flake.directory)
+    if not files:
+        return False
+    names = " and ".join(files)
+    try:
+        await asyncio.to_thread(copy_flake, flake, source, copy, files)
+        await as_checkout(copy, flake, inventory)
+    except OSError as error:
+        text = f"{work.node}: the locked flake cannot be copied to add {names}: {error}. Nothing was wiped."
+        raise NodeFailedError("install-failed", text) from error
+    work.log(f"builds from the locked flake, with {names} as it was written")
+    work.site = with_source(work.site, reference := reference_to(copy, flake))
+    work.site.evaluated.pop(reference, None)  # the copy may have been evaluated before this change
+    return True
+
+
+def _newer_files(node: str, inventory: Inventory, directory: Path, locked: Path) -> dict[str, str]:
+    """Return our files of a node that differ in the locked flake. Its configuration is for the confirmed layout."""
+    hardware, configuration = f"nodes/{node}/{FILE}", f"nodes/{node}/configuration.nix"
+    files = {hardware: text} if (text := text_of(directory / hardware)).startswith(MARK) else {}
+    if is_generated(inventory):
+        with contextlib.suppress(SiteError, RefusedError, KeyError):  # then the locked one stays
+            wanted = files_of(inventory, layouts_in(locked, [node]))[configuration]
+            # The locked copy alone cannot show an edit: it also differs from its record after we have written to it.
+            state = state_of(locked, configuration, wanted)
+            if state is State.CONFLICT and state_of(directory, configuration, wanted) is State.CONFLICT:
+                raise NodeFailedError("install-failed", f"{node}: {conflict_text(configuration)}")
+            if state not in (State.CURRENT, State.EDITED):
+                files[configuration] = wanted
+    return {path: text for path, text in files.items() if text != text_of(locked / path)}
+
+
+async def record_layout(work: NodeWork) -> None:
+    """Write into a generated flake the layout with which the node's disks were just formatted. It then stays."""
+    flake = work.flake
+    source = Path(flake.path, flake.directory) if flake else work.site.inventory().flake_directory
+    installed = await asyncio.to_thread(layouts_in, source, [work.node])
+    done, notes = await refresh_flake(work.site, installed={work.node: "", **installed})
+    if notes:
+        work.log(notes if done else f"{notes}. Before an update, check the layout in nodes/{work.node}/disko.nix.")
+
+
+def installed_system(work: NodeWork, built: str) -> str:
+    """Return and record the system that the step `install` has put on the disk. An earlier engine or an earlier try
+    may have built another one than `built`."""
+    if (recorded := work.recall("install", str)) is not None:
+        return recorded
+    argv = last_argv(work, "install")
+    system = argv[argv.index("--store-paths") + 2] if "--store-paths" in argv[:-2] else built
+    work.keep("install", system, message=system)
+    return system

@@ -1,0 +1,74 @@
+"""Checks the installed system after a boot: it must be the expected one, and the machine must really have rebooted."""
+
+from __future__ import annotations
+
+from plasmatui.model.boot import OTHER_SYSTEM
+from plasmatui.model.command import CommandError
+from plasmatui.model.findings import FINDINGS
+from plasmatui.model.operation import Step
+from plasmatui.model.words import Stage
+from plasmatui.operations.disk_unlock.passphrase import answers_while as answers_while  # released under this module
+from plasmatui.operations.install.boot_order import arranged
+from plasmatui.operations.power.boot_goals import System
+from plasmatui.operations.power.boot_wait import wait_for_boot
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.ssh import system
+from plasmatui.remote.retrying import ask
+
+BACK_LIMIT = 1800.0
+"""Seconds from the reboot to the new system's SSH. Memory tests and a first boot are slow."""
+
+ASK_LIMIT = 30.0
+
+
+def system_steps(node: str, site: Site) -> tuple[Step, ...]:
+    """Return the steps that watch the machine come up with its new system."""
+    return (
+        Step(
+            "wait-system",
+            "Wait until the new system answers on SSH with its own host key",
+            f"ssh {node} cat /proc/sys/kernel/random/boot_id",
+            BACK_LIMIT,
+        ),
+        Step(
+            "check-system",
+            "Check that it is running the system that was built",
+            f"ssh {node} readlink -f /run/current-system",
+            ASK_LIMIT,
+        ),
+    )
+
+
+async def wait_system(work: NodeWork, toplevel: str) -> None:
+    """Run the steps of `system_steps`.
+
+    Raises:
+        NodeFailedError: "rebooted-to-network": the installer came up again; a boot's finding if the boot stopped.
+    """
+    goal = System(toplevel=toplevel, is_new=True)
+    try:
+        await work.look("wait-system", lambda: wait_for_boot(work, goal, "reboot", "power-up"))
+        await work.look("check-system", lambda: _check(work, toplevel))
+    except NodeFailedError as error:
+        if problems := arranged(work).problems:
+            error.message = f"{error.message.removesuffix('.')}. {problems}"
+        raise
+    work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
+
+
+async def _check(work: NodeWork, toplevel: str) -> None:
+    try:
+        ran = await ask(system(work), ("readlink", "-f", "/run/current-system"), limit=ASK_LIMIT, check=True)
+    except CommandError as error:
+        raise NodeFailedError(error.id, error.message) from error
+    found = ran.out.decode(errors="replace").strip()
+    if found != toplevel:
+        work.site.boots.stage(work.node, Stage.DISK_BOOT, "failed", "A system other than the installed one has booted.")
+        raise NodeFailedError(
+            "generation-drift",
+            f"{work.node} is running a different system from the one that was installed",
+            (f"{found} instead of {toplevel}",),
+            FINDINGS[OTHER_SYSTEM].remedy.replace("NODE", work.node),
+        )

@@ -1,0 +1,54 @@
+"""Finds out before the wipe whether the installer can run each later step."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.installer_programs import EFIBOOTMGR, PROGRAMS_ARGV, REQUIRED, SMARTCTL, parse_missing
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.remote.retrying import ask
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+TIMEOUT: Final = 30.0
+
+_NO_BOOT_ORDER: Final = (
+    "its UEFI boot order cannot be set, so another disk may boot: {} efibootmgr. To set it, add pkgs.efibootmgr to the "
+    "new system's environment.systemPackages"
+)
+
+
+async def missing_programs(host: Host) -> frozenset[str]:
+    """Ask the installer. Raises CommandError."""
+    return parse_missing((await ask(host, PROGRAMS_ARGV, limit=TIMEOUT)).out)
+
+
+def check_programs(node: str, missing: frozenset[str], configuration: Configuration, *, uefi: bool | None) -> list[str]:
+    """Return a warning for each thing that cannot be done without these programs.
+
+    Raises:
+        NodeFailedError: "install-failed": the installation would break off after the wipe.
+    """
+    if needed := [name for name in REQUIRED if name in missing]:
+        text = f"The installer lacks {', '.join(needed)}, so the installation could not finish. Nothing was wiped."
+        raise NodeFailedError(
+            "install-failed", f"{node}: {text} Use an image with nixpkgs' installation-device profile."
+        )
+    warnings = []
+    if EFIBOOTMGR in missing and uefi is not False and not configuration.has_efibootmgr:
+        warnings.append(_NO_BOOT_ORDER.format("neither the installer nor the new system has"))
+    if SMARTCTL in missing:
+        warnings.append("the installer has no smartctl, so it cannot read the health of the disks")
+    return warnings
+
+
+def kexec_warnings(configuration: Configuration, *, uefi: bool | None, image: str) -> list[str]:
+    """Return the same for a plan, when the installer does not run yet. `image`: the inventory's own, if any."""
+    if uefi is False or configuration.has_efibootmgr:
+        return []
+    who = (
+        "the new system lacks, and its installer may lack," if image else "neither the installer nor the new system has"
+    )
+    return [_NO_BOOT_ORDER.format(who)]

@@ -1,0 +1,52 @@
+"""An order that ends before its wipe leaves the node's system as it was, and says how to start it again."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+
+from plasmatui.model.event import LifecycleChanged
+from plasmatui.model.node import NodeState
+from plasmatui.model.step import Effect
+from plasmatui.operations.drain.drain import CORDONED
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
+
+
+@contextlib.contextmanager
+def intact_until_wiped(work: NodeWork) -> Iterator[None]:
+    """Wrap the steps of an order that installs over a system."""
+    found = work.site.state(work.node)
+    try:
+        yield
+    except (NodeFailedError, NodeLeftError) as error:
+        if _has_begun(work, Effect.DESTROYS) or not found.holds_system:
+            raise
+        _restore_lifecycle(work, found)
+        if not _has_begun(work, Effect.STOPS_MACHINE):
+            raise
+        if isinstance(error, NodeLeftError):
+            raise NodeLeftError(f"{error}. {_way_back(work)}") from None
+        error.message = f"{error.message.removesuffix('.')}. {_way_back(work)}"
+        raise
+
+
+def _has_begun(work: NodeWork, *effects: Effect) -> bool:
+    return any(work.history.begun(step.id) for step in work.history.having(*effects))
+
+
+def _restore_lifecycle(work: NodeWork, found: NodeState) -> None:
+    """A drain that had nothing to move or to stop needs no `undrain`."""
+    if not _has_begun(work, Effect.MOVES_WORK, Effect.STOPS_SERVICE):
+        flags = (CORDONED,) if CORDONED in found.flags else ()
+        work.tell(LifecycleChanged(found.lifecycle, flags))
+
+
+def _way_back(work: NodeWork) -> str:
+    node = work.node
+    text = f"Its old system is intact, and `plasmatui boot {node} --disk` starts it."
+    if _has_begun(work, Effect.LEAVES_GROUP):
+        return f"{text} It has already left its raft groups."
+    if work.site.state(node).is_drained:
+        return f"{text} Then run `plasmatui undrain {node}`."
+    return text

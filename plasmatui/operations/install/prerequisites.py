@@ -1,0 +1,239 @@
+"""Checks what an installation needs besides the machine: keys, secrets, disk space, and a login that will be
+accepted.
+
+The plan checks what it can within a short time. Everything is checked again before the machine is changed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+from enum import Enum, auto
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from plasmatui.flake.generated import layout_to_install
+from plasmatui.flake.ignored_keys import IgnoredKeys
+from plasmatui.inventory import initrd
+from plasmatui.model.command import CommandError
+from plasmatui.model.consequences import DiskLayout
+from plasmatui.model.operation import NodePlan
+from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.disks.disks import Disk, find_disk, is_lasting
+from plasmatui.nix.disks.layout import Layout
+from plasmatui.nix.hidden_networks import hidden_warnings
+from plasmatui.operations.install.data_disks import Formatted, doubt_about, read_formatted
+from plasmatui.operations.install.disks import RUNNING_LIMIT, check_room, read_disks
+from plasmatui.operations.install.flake import read_configuration
+from plasmatui.operations.install.nix_calls import Nix, PlanProgress
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.ssh import installer_host
+
+if TYPE_CHECKING:  # it imports cryptography, which is slow
+    from plasmatui.nix.extra_files import Source
+
+LARGEST_SCRIPT = 1 << 20
+PLAN_LIMIT, WATCHED_PLAN_LIMIT = 20.0, 180.0
+"""Seconds that a plan waits for the configurations of all nodes together; longer if somebody sees its progress."""
+
+
+Doubts = Callable[[NodePlan, Configuration], tuple[str, ...]]
+
+
+class Running(Enum):
+    """What runs on a machine while its plan is made, and can be asked about its disks."""
+
+    INSTALLER = auto()
+    SYSTEM = auto()
+
+
+async def with_needs(
+    plans: Iterable[NodePlan],
+    site: Site,
+    *,
+    boots: bool,
+    system: bool = True,
+    doubts: Doubts = lambda *_: (),
+    running: Running | None = None,
+) -> tuple[NodePlan, ...]:
+    """Return the plans, and leave out nodes whose installation could not succeed.
+
+    Args:
+        boots: the nodes will still boot their installers. doubts: adds other notes about a configuration, or refuses
+            it with NodeFailedError. system: the run will build the systems as they are now, from this evaluation.
+    """
+    end = asyncio.get_running_loop().time() + (PLAN_LIMIT if site.progress is None else WATCHED_PLAN_LIMIT)
+    progress = PlanProgress(site)
+    checks = (_with_needs(plan, Nix(plan.node, site, progress), end, doubts, boots, system, running) for plan in plans)
+    return tuple(await asyncio.gather(*checks))
+
+
+async def _with_needs(
+    plan: NodePlan, nix: Nix, end: float, doubts: Doubts, boots: bool, system: bool, running: Running | None
+) -> NodePlan:
+    if plan.skipped:
+        return plan
+    site, configuration = nix.site, None
+    if boots and site.inventory().is_ssh_only(plan.node) and plan.node not in site.inventory().bmcs:
+        text = (
+            f"{plan.node} has only SSH, so it cannot boot our installer. Run `plasmatui install --kexec {plan.node}`."
+        )
+        return NodePlan(plan.node, skipped=text, error="unsupported")
+    try:
+        async with asyncio.timeout_at(end):
+            configuration = await read_configuration(nix, system=system)
+    except TimeoutError:
+        text = (
+            "its configuration was not evaluated in time for this plan. It will be checked before the machine is "
+            "touched"
+        )
+        plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
+    except (CommandError, NodeFailedError) as error:
+        return NodePlan(plan.node, skipped=error.message, error=error.id)
+    try:
+        plan = await with_ignored_keys(plan, site, boots=boots)
+        await check_login(plan.node, site, configuration, boots=boots)
+        await read_secrets(plan.node, site, configuration, planning=True)
+        if configuration is not None:
+            sizes = {name: disk.size for disk in plan.disks for name in (disk.name, disk.path) if disk.size}
+            check_room(plan.node, configuration.layout, sizes)
+            plan = await _with_data_disks(plan, configuration.layout, site, running)
+            notes = (*plan.notes, *doubts(plan, configuration), *hidden_warnings(configuration.options))
+            plan = msgspec.structs.replace(plan, notes=notes)
+    except NodeFailedError as error:
+        return NodePlan(plan.node, skipped=error.message, error=error.id)
+    if configuration is not None and configuration.disk_keys():
+        text = (
+            "the first boot will ask for the disk's passphrase on the console, unless the system unlocks the disk by "
+            "itself"
+        )
+        if initrd.HOST_KEY_PATH in configuration.places.initrd_host_keys:
+            text = f"its disk is encrypted; the engine will unlock it over SSH, on port {initrd.PORT} of its initrd"
+        plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
+    return await _with_layout(plan, site, configuration)
+
+
+async def _with_layout(plan: NodePlan, site: Site, configuration: Configuration | None) -> NodePlan:
+    name = await asyncio.to_thread(layout_to_install, site.inventory(), plan.node)
+    layout = DiskLayout(name, encrypted=configuration.encrypts if configuration is not None else None)
+    return msgspec.structs.replace(plan, consequences=msgspec.structs.replace(plan.consequences, layout=layout))
+
+
+async def _with_data_disks(plan: NodePlan, layout: Layout, site: Site, running: Running | None) -> NodePlan:
+    """Remove the disks that the layout keeps from the plan's disks to wipe, and say what becomes of each."""
+    kept = {device.device: device.name for device in layout.devices if not device.destroy}
+    if not kept:
+        return plan
+    there, formatted = await _read_data_disks(plan.node, layout, site, running)
+    changed = [each.disk for each in formatted]
+    untouched = [device for device in kept if not any(disk in changed for disk in find_disk(device, there))]
+    notes = [f"the blank data disk {each.title} will be formatted" for each in formatted if each.is_blank]
+    notes += [f"it will ask, because {doubt_about(each)}" for each in formatted if not each.is_blank]
+    if untouched:
+        named = ", ".join(f"{device} ({kept[device]})" for device in untouched)
+        text = (
+            f"these disks will be kept: {named}. Their contents will be compared with the layout before anything is "
+            "wiped"
+        )
+        if not all(find_disk(device, there) for device in untouched):
+            text += ". Blank ones will be formatted. If in doubt, the operation will ask"
+        notes.append(text)
+    asks = "; and ".join(f"for a confirmation, because {doubt_about(each)}" for each in formatted if not each.is_blank)
+    disks = tuple(disk for disk in plan.disks if disk.name not in kept and disk.path not in kept)
+    return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, *notes), asks=asks)
+
+
+async def _read_data_disks(
+    node: str, layout: Layout, site: Site, running: Running | None
+) -> tuple[list[Disk], list[Formatted]]:
+    """Return the disks that could be read, and what would be formatted. The installer reads them again."""
+    if running is None:
+        return [], []
+    host = installer_host(site, node, "plan") if running is Running.INSTALLER else site.hosts().system(node)
+    try:
+        async with asyncio.timeout(RUNNING_LIMIT):
+            there = list(await read_disks(node, host))
+            if running is Running.SYSTEM:  # other names may mean other disks in the installer
+                lasting = [device.device for device in layout.devices if is_lasting(device.device)]
+                there = [disk for name in lasting for disk in find_disk(name, there)]
+            return there, await read_formatted(host, layout, there)
+    except (CommandError, NodeFailedError, TimeoutError):
+        return [], []
+
+
+async def with_ignored_keys(plan: NodePlan, site: Site, *, boots: bool) -> NodePlan:
+    """Return the plan with a note for each key of the inventory that the new system will not follow.
+
+    Raises:
+        NodeFailedError: "refused": the node would be unreachable or unencrypted.
+    """
+    ignored = await asyncio.to_thread(lambda: IgnoredKeys(site.inventory()).of(plan.node, boots=boots))
+    if harmful := next((each for each in ignored if each.harmful), None):
+        result = "unencrypted" if harmful.of_profile else "unreachable"
+        raise NodeFailedError("refused", f"{plan.node}: it would be {result} after the wipe: {harmful}.")
+    return msgspec.structs.replace(plan, notes=(*plan.notes, *map(str, ignored)))
+
+
+async def check_login(node: str, site: Site, configuration: Configuration | None, *, boots: bool) -> None:
+    """Check, as far as the configuration shows, that the installation can start and that its end can be observed.
+
+    Args:
+        configuration: None while it is unknown.
+
+    Raises:
+        NodeFailedError: "ssh-refused": the login would be refused; "install-failed": disko would ask for a
+            passphrase; "refused": the disks would lack the encryption that the profile asks for.
+    """
+    from plasmatui.operations.credentials.login_checks import shut_out
+
+    if configuration is not None and configuration.asks:
+        text = "the disk layout asks for a passphrase while disks are formatted, where nobody can type one"
+        raise NodeFailedError(
+            "install-failed", f"{node}: {text}. Name a file that contains it (passwordFile, or keylocation)"
+        )
+    encrypted = configuration is None or configuration.encrypts
+    if not encrypted and site.inventory().profile_of(node).disk_layout == "luks":
+        text = "its profile has `disk_layout: luks`, but its configuration encrypts no disk"
+        raise NodeFailedError("refused", f"{node}: {text}. Encrypt them in the flake, or remove that key.")
+    if refused := await asyncio.to_thread(shut_out, node, site.inventory(), configuration, boots=boots):
+        raise NodeFailedError("ssh-refused", refused)
+
+
+async def read_secrets(
+    node: str, site: Site, configuration: Configuration | None, script: str = "", *, planning: bool = False
+) -> Source:
+    """Return the node's secrets, with the keys that disko reads.
+
+    Args:
+        configuration: None while it is unknown. script: the path of disko's script, once it is built.
+        planning: the command of `install.files` is not run, since it may ask a person; its keys are checked later.
+
+    Raises:
+        NodeFailedError: "secrets": a file is missing or readable by others.
+    """
+    from plasmatui.nix.extra_files import SecretsError, inspect
+    from plasmatui.nix.site_files import site_files
+
+    built = await asyncio.to_thread(script_text, script)
+    keys = configuration.disk_keys(built) if configuration is not None else ()
+    reads = configuration.secrets if configuration is not None else ()
+    later = planning and bool(site.inventory().install.command)
+    places = configuration.places if configuration is not None and not later else None
+    try:
+        extra = {} if later else await site_files(node, site.inventory())
+        return await asyncio.to_thread(
+            inspect, node, site.inventory(), keys, reads, places, extra, create_key=not site.read_only
+        )
+    except SecretsError as error:
+        raise NodeFailedError("secrets", f"{node}: {'; '.join(error.problems)}", error.problems) from error
+
+
+def script_text(script: str) -> str:
+    """Return a script's text, or "" if it cannot be read."""
+    try:
+        with open(script, encoding="utf-8", errors="replace") as file:
+            return file.read(LARGEST_SCRIPT)
+    except OSError:
+        return ""

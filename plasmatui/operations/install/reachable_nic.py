@@ -1,0 +1,32 @@
+"""Checks before the wipe that the new system will set up a network card through which it can be reached."""
+
+from __future__ import annotations
+
+from plasmatui.model.node import Node
+from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.hardware import Card, Hardware
+from plasmatui.operations.runner.errors import NodeFailedError
+
+
+def check_card(node: Node, configuration: Configuration, hardware: Hardware) -> None:
+    """Refuse a system that certainly leaves the card of this login without a network.
+
+    Raises:
+        NodeFailedError: "install-card-unused".
+    """
+    networks = configuration.networks
+    login = next((card for card in hardware.cards if card.name == hardware.login), None)
+    if networks is None or login is None:
+        return
+
+    def is_set_up(card: Card) -> bool:
+        return networks.may_set_up(card.mac, (card.name, *card.other_names))
+
+    if is_set_up(login) or (node.production_ip and any(card.link and is_set_up(card) for card in hardware.cards)):
+        return
+    raise NodeFailedError(
+        "install-card-unused",
+        f"{node.name}: The new system would not set up the NIC {login.name} ({login.mac}), through which the "
+        "installer is reached. Nothing was wiped. For a generated flake, make that the node's first `mac`; in your own "
+        "flake, give that NIC a network. If the system is meant to use another NIC, give the node a `production_ip`.",
+    )

@@ -1,0 +1,117 @@
+"""Checks a node against the raft groups before it is added, replaced or removed, in the plan and again in the step."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from plasmatui.operations.install.joining import left_by
+from plasmatui.operations.runner.errors import LEAVE, NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.site_access import Site
+
+if TYPE_CHECKING:
+    from plasmatui.cluster.raft import RaftGroup
+
+CHECK_LIMIT = 60.0
+
+REPLACE, STOP = "replace", "stop"
+"""Possible answers when a node that is to be replaced is still alive."""
+
+
+async def groups_now(site: Site) -> tuple[RaftGroup, ...]:
+    """Return the raft groups as their members report them now."""
+    from plasmatui.cluster.members import read_groups
+
+    return await read_groups(site.cluster())
+
+
+def concerned(groups: tuple[RaftGroup, ...], node: str, site: Site) -> tuple[RaftGroup, ...]:
+    """Return the groups that a node with this profile joins."""
+    names = left_by(node, site)
+    return tuple(group for group in groups if group.name in names)
+
+
+def why_not_join(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, str] | None:
+    """Return why a node cannot join as a new member (error id and reason), or None. Pure."""
+    for group in groups:
+        member = group.member(node)
+        if member is not None:
+            text = f"{node}: {group.name} already has a member {member.id} ({member.condition})"
+            return "refused", f"{text}. To reinstall a member, use `plasmatui reprovision` or `plasmatui replace`."
+    for group in groups:
+        if not group.readable or not group.leader:
+            causes = "; ".join(f"{asked}: {cause}" for asked, cause in list(group.unknown.items())[:3])
+            text = f"{group.name} has no leader that its members agree on" + (f" ({causes})" if causes else "")
+            return "quorum-lost", (
+                f"{node}: {text}. Check the cluster with `plasmatui health`. For the first voters of a new cluster, "
+                "use `plasmatui provision`."
+            )
+    return None
+
+
+async def check_join(work: NodeWork) -> str:
+    """Check that the node can join: every group has a leader, and no member with the node's name. Return what was
+    seen.
+
+    Raises:
+        NodeFailedError: "quorum-lost" or "refused".
+    """
+    groups = concerned(await groups_now(work.site), work.node, work.site)
+    problem = why_not_join(groups, work.node)
+    if problem is not None:
+        raise NodeFailedError(*problem)
+    seen = "; ".join(f"{group.name}: {group.leader} leads {len(group.members)} members" for group in groups)
+    work.log(seen)
+    return seen
+
+
+def alive_in(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, ...]:
+    """Return the groups that list the node as healthy. Pure."""
+    found = ((group.name, group.member(node)) for group in groups)
+    return tuple(name for name, member in found if member is not None and member.healthy)
+
+
+def why_not_leave(groups: tuple[RaftGroup, ...], node: str) -> str:
+    """Return why a node cannot be removed from these groups now, or "". Pure."""
+    for group in groups:
+        if not group.readable or (group.member(node) is not None and not group.leader):
+            return (
+                f"{node}: it cannot be removed from {group.name}, which has no leader that its members agree on. "
+                "Check the cluster with `plasmatui health`."
+            )
+    return ""
+
+
+async def see_out(work: NodeWork) -> None:
+    """Check that the groups can remove the node, and report it as lost. If a group calls it healthy, a person must
+    confirm.
+
+    Raises:
+        NodeFailedError: "quorum-lost".
+        NodeLeftError: the person declines.
+    """
+    from plasmatui.operations.runner.errors import NodeLeftError
+
+    node = work.node
+    async for poll in Polls(1.0, CHECK_LIMIT / 2):  # the dead node may have been the leader
+        groups = await groups_now(work.site)
+        if not (why := why_not_leave(concerned(groups, node, work.site), node)):
+            break
+        if poll.last:
+            raise NodeFailedError("quorum-lost", f"{why} The machine was not switched off.")
+        work.progress(why)
+    for group in groups:
+        member = group.member(node)
+        work.log(f"{group.name}: {node} is {'not a member' if member is None else member.condition}")
+    alive = alive_in(groups, node)
+    if not alive:
+        return
+    answer = await work.ask(
+        f"{node} is a healthy member of {' and '.join(alive)}, and may still be in use. `plasmatui reprovision` would "
+        "drain it first",
+        {REPLACE: "power it off and replace it anyway", **LEAVE},
+        destroying=(REPLACE,),
+    )
+    if answer == STOP:
+        raise NodeLeftError("left unchanged, because the answer was stop")

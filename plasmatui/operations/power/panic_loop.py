@@ -1,0 +1,51 @@
+"""Waits for a node that panics in its boot and restarts, as a generated system does with `panic=30`.
+
+Between two panics, its firmware's output looks like a file system check, and its next boot like one that may succeed.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from plasmatui.model.boot import BootTimeline
+from plasmatui.model.words import Power
+from plasmatui.operations.runner.confirmed_down import RESET_LOOP
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.polling import Polls
+
+INTERVAL: Final = 2.0
+
+_PANICS: Final = ("kernel-panic", "kernel-panic-rootfs")
+
+
+async def wait_out_restart(work: NodeWork) -> bool:
+    """If the node's last boot has panicked, wait until the next one ends. Return whether there was such a panic."""
+    panicked = await _boot_that_panicked(work)
+    if panicked is None:
+        return False
+    # `say_waiting` would expire the evidence that this wait is for, and the next reading could meet the next restart.
+    text = "waiting for its next boot, because it may be restarting after a kernel panic"
+    work.log(text)
+    with work.unlimited():
+        async for _ in Polls(INTERVAL, RESET_LOOP):
+            if work.left or _has_moved_on(work, panicked):
+                break
+            if not work.record.steps[-1].end:
+                work.progress(text)
+    return True
+
+
+async def _boot_that_panicked(work: NodeWork) -> BootTimeline | None:
+    """A system that had come up before its panic may be writing a crash dump, and does not count."""
+    boots = await work.site.boots.timelines(work.node, 2)
+    last = next((boot for boot in boots if boot.outcome != "running"), None)
+    if last is None or last.has_crashed or not last.halted:
+        return None
+    return last if any(finding.id in _PANICS for finding in last.findings) else None
+
+
+def _has_moved_on(work: NodeWork, panicked: BootTimeline) -> bool:
+    boot = work.site.boots.current(work.node)
+    if boot is None or work.site.state(work.node).power.value is Power.OFF:
+        return True
+    return boot.number != panicked.number and (boot.outcome != "running" or bool(boot.passphrase_prompt))

@@ -1,0 +1,1 @@
+"""The command `reboot`: rolling reboots, with `--if-needed` and `--run`."""

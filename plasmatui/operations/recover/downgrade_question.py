@@ -1,0 +1,51 @@
+"""Asks before `recover` replaces a generation that has worked, and so may have migrated its data."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from plasmatui.model.diagnosis import Cause
+from plasmatui.operations.recover.fresh_readings import Condition
+from plasmatui.operations.recover.unresponsive_node import may_be_booting
+from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+
+DOWNGRADE: Final = "downgrade"
+
+RISK: Final = "Its last known generation has worked, so an older one would run on newer data"
+
+
+def is_started_for_failed_boot(work: NodeWork, found: Condition) -> bool:
+    """Whether the person ran `recover` because the node does not boot, and so has accepted a downgrade.
+
+    Args:
+        found: the node's condition when the operation began.
+    """
+    state = work.site.state(work.node)
+    if found.cause in (Cause.HOSTERS_RESCUE, Cause.BROKEN_DEFAULT):
+        return True
+    if found.cause in (Cause.BOOT, Cause.BOOT_STALLED):
+        return not state.has_crashed
+    if found.evidence.is_off:
+        boot = work.site.boots.current(work.node)
+        if boot is not None and boot.dead_end:
+            return not boot.has_crashed
+    # If no console has shown the failed boot, a script is taken at its word. No suggested command gets here.
+    if found.cause is Cause.POWER:  # a person may have powered it off because it does not boot
+        return work.unattended
+    is_unclear = found.cause in (Cause.SILENT, Cause.BOOTING, Cause.INSTALLER)
+    return work.unattended and is_unclear and may_be_booting(state)
+
+
+async def confirm_downgrade(work: NodeWork, now: Condition) -> None:
+    """Return if an older generation may be tried.
+
+    Raises:
+        NodeFailedError: "not-recovered": the person, or a script, has declined.
+    """
+    if not work.site.state(work.node).default_has_worked:
+        return
+    text = f"{work.node} does not boot: {now.boot.removesuffix('.') or now.ssh}. {RISK}"
+    if await work.ask(text, {DOWNGRADE: "boot an older generation", **LEAVE}) == STOP:
+        advice = f"Check its disks. To downgrade it on purpose, run `plasmatui recover {work.node}` again."
+        raise NodeFailedError("not-recovered", f"{text}. {advice}", now.lines())

@@ -1,0 +1,148 @@
+"""The rescue system of a rented server's hoster. For `recover`, it takes the place of our network installer.
+
+A person starts it in the hoster's panel. Its host key is another than the server's, so only a person can trust it, and
+only for one operation. The key of the installed system stays known.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.model.command import CommandError
+from plasmatui.model.operation import Step
+from plasmatui.model.step import Phase
+from plasmatui.nix.disks.disks import find_disk
+from plasmatui.nix.running_network import NETWORK_ARGV, parse_network
+from plasmatui.operations.install.disks import read_disks
+from plasmatui.operations.power.started_boot import remember_boot
+from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.remote.retrying import ask
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+TRUST: Final = "trust"
+TIMEOUT: Final = 60.0
+_PROBE_TIMEOUT: Final = 20.0
+
+_REBOOT: Final = ("sh", "-c", "sync; PATH=$PATH:/usr/sbin:/sbin; reboot")
+
+
+def applies_to(node: str, site: Site) -> bool:
+    inventory = site.inventory()
+    return inventory.is_ssh_only(node) and node not in inventory.bmcs
+
+
+async def may_run(node: str, site: Site) -> bool:
+    """Whether a system answers that is not the installed one. Nothing logs in to it."""
+    if not applies_to(node, site):
+        return False
+    try:
+        async with asyncio.timeout(_PROBE_TIMEOUT):
+            return await _foreign_key(node, site) is not None
+    except (CommandError, TimeoutError):
+        return False
+
+
+async def _foreign_key(node: str, site: Site) -> str | None:
+    """Return the fingerprint that answers at the node's address, unless the node's own system has that key."""
+    from plasmatui.remote.console_fingerprints import fingerprint_of
+
+    hosts = site.hosts()
+    shown = await hosts.offered_by_rescue(node)
+    if any(fingerprint_of(key).sha256 == shown.sha256 for key in hosts.keys.keys(node)):
+        return None
+    if not hosts.keys.keys(node):  # it was found running, so its key is in the user's files
+        try:
+            await hosts.system(node).boot_id()
+        except CommandError as error:
+            return shown.sha256 if error.id == "ssh-hostkey-changed" else None
+        return None
+    return shown.sha256
+
+
+def steps(node: str) -> tuple[Step, ...]:
+    return (
+        Step(
+            "trust-rescue",
+            "Ask you whether the other host key is that of the provider's rescue system",
+            f"ssh-keyscan {node}",
+            TIMEOUT,
+            phase=Phase.BOOT,
+        ),
+        Step(
+            "check-rescue",
+            "Check that it is this server, and that none of its disks is in use",
+            f"ssh {node} (rescue) ip -json address; lsblk --json ...",
+            4 * TIMEOUT,
+        ),
+    )
+
+
+async def enter(work: NodeWork) -> None:
+    """Run the `steps`. Raises NodeFailedError, NodeLeftError or CommandError."""
+    await work.remember("trust-rescue", lambda: _trust(work), str)
+    await work.look("check-rescue", lambda: _check(work))
+
+
+def host_of(work: NodeWork) -> Host:
+    """Return the rescue system that a person has trusted in this operation."""
+    fingerprint = work.recall("trust-rescue", str)
+    assert fingerprint is not None
+    return work.site.hosts().rescue(work.node, fingerprint)
+
+
+async def reboot(work: NodeWork) -> None:
+    remember_boot(work)
+    host = host_of(work)
+    try:
+        await host.run(_REBOOT, limit=TIMEOUT)
+    except CommandError as error:
+        work.log(f"{error.message}; the reboot may be the cause")
+    await host.drop()
+
+
+async def _trust(work: NodeWork) -> str:
+    fingerprint = await _foreign_key(work.node, work.site)
+    if fingerprint is None:
+        raise NodeFailedError(
+            "refused", f"{work.node} shows its own host key again, so it is not running a rescue system"
+        )
+    text = (
+        f"{work.node} shows the host key {fingerprint}, which is not that of its system. Compare it with the key of "
+        "the rescue system in the provider's panel, and set the next boot to the disk there"
+    )
+    if work.unattended:
+        raise NodeFailedError("refused", f"{text}. Then run `plasmatui recover {work.node}` without --yes")
+    answers = {TRUST: "log in to that rescue system, for this operation", **LEAVE}
+    if await work.ask(text, answers, undisturbed=True) == STOP:
+        raise NodeLeftError("stopped, because the operator rejected its host key")
+    return fingerprint
+
+
+async def _check(work: NodeWork) -> None:
+    from plasmatui.remote.connection_errors import ConnectError, Why
+
+    host, node = host_of(work), work.site.inventory().nodes[work.node]
+    try:
+        output = (await ask(host, NETWORK_ARGV, limit=TIMEOUT)).out
+    except ConnectError as error:
+        if error.why is not Why.DENIED:
+            raise
+        way = f"To add it there, run `plasmatui setup --machines root@{node.outside_address}`"
+        raise NodeFailedError("refused", f"{node.name}: its rescue system does not accept our key. {way}") from None
+    try:
+        macs = {link.permanent_mac for link in parse_network(output).links}
+    except ValueError as error:
+        raise NodeFailedError("refused", f"{node.name}: the rescue system's network cannot be read: {error}") from None
+    if macs.isdisjoint(node.macs):
+        text = "the rescue system has none of its MAC addresses, so this may be another machine"
+        raise NodeFailedError("identity-mismatch", f"{node.name}: {text}")
+    disks = await read_disks(node.name, host)
+    for disk in (disk for name in node.disks for disk in find_disk(name, disks)):
+        if disk.mounted:
+            text = f"{disk.path} is in use at {disk.mounted[0]}. If that is a rescue system, unmount it there first"
+            raise NodeFailedError("refused", f"{node.name}: {text}")

@@ -1,0 +1,208 @@
+"""Restarts a node that does not answer on SSH. Its power is cut only on evidence that it is dead."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final
+
+from plasmatui.bmc.controller import BmcError
+from plasmatui.model.command import CommandError
+from plasmatui.model.evidence import restarts_after_crash
+from plasmatui.model.node import NodeState
+from plasmatui.model.words import Health, Power, PowerAction
+from plasmatui.operations.disk_unlock.passphrase import wait_for_system
+from plasmatui.operations.disk_unlock.unattended_unlock import is_in_initrd
+from plasmatui.operations.power.power import restart
+from plasmatui.operations.runner.errors import NodeFailedError
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.site_access import Site
+from plasmatui.operations.runner.timeouts import CYCLE_LIMIT
+from plasmatui.remote.answers import until_answered
+
+SILENCE: Final = 900.0
+"""Seconds without any sign after which a machine is no longer taken to be in its self-test. Servers with much memory
+train it for ten minutes and more, and print nothing meanwhile."""
+
+SHUTDOWN_TIMEOUT: Final = 300.0
+"""Seconds for an orderly shutdown: systemd waits 90 s for each unit that does not stop (DefaultTimeoutStopSec)."""
+
+RESTART_TIMEOUT: Final = SHUTDOWN_TIMEOUT + CYCLE_LIMIT + 120.0
+INTERVAL: Final = 5.0
+
+
+class Life(Enum):
+    """What is known about a node, from the best to the worst."""
+
+    ANSWERS = "answers"
+    LOCKED = "locked"
+    """sshd refuses our login, or the way to the node is broken on our side. A restart would mend neither."""
+
+    RUNS = "runs"
+    """Its system runs, but not its SSH."""
+
+    PASSPHRASE = "passphrase"  # noqa: S105 - the name of a state
+    """It waits for the passphrase of its disk. A restart would end at the same prompt."""
+
+    SILENT = "silent"
+    DEAD = "dead"
+    """Its boot has ended in a way that needs a reset, or it is off."""
+
+
+@dataclass(frozen=True)
+class Signs:
+    """A node's `Life`, and the evidence in words. `refuses_connections`: see `LifeSigns`."""
+
+    life: Life
+    text: str = ""
+    refuses_connections: bool = False
+
+
+async def signs_of(node: str, site: Site) -> Signs:
+    """Ask SSH, the node's services and its BMC, and read its last boot."""
+    from plasmatui.cluster.health import HealthChecks
+    from plasmatui.remote.connection_errors import ConnectError, Why
+
+    try:
+        await until_answered(site.hosts().system(node).boot_id)
+    except CommandError as error:
+        silent = (Why.REFUSED, Why.UNREACHABLE, Why.SILENT, Why.DROPPED)
+        if error.lasting or (isinstance(error, ConnectError) and error.why not in silent):
+            return Signs(Life.LOCKED, error.message)
+        is_refused = isinstance(error, ConnectError) and error.why is Why.REFUSED
+    else:
+        return Signs(Life.ANSWERS)
+    for each in await HealthChecks(site.cluster()).node(node):
+        if each.askable and each.status is not Health.UNKNOWN:
+            return Signs(Life.RUNS, f"its service {each.service} answers")
+    if await _power(node, site) is Power.OFF:
+        return Signs(Life.DEAD, "it is off")
+    if site.state(node).signs.is_locked_up:
+        return Signs(Life.DEAD, "its kernel is locked up")
+    boot = site.boots.current(node)
+    if (boot is not None and boot.passphrase_prompt) or await is_in_initrd(node, site):
+        return Signs(Life.PASSPHRASE, "it is waiting for the passphrase of its disk")
+    if restarts_after_crash(site.state(node), time.time()):
+        return Signs(Life.SILENT, "it is restarting after a kernel panic", is_refused)
+    if boot is not None and boot.dead_end and boot.findings:
+        return Signs(Life.DEAD, (boot.error or boot.findings[0]).cause)
+    return Signs(Life.SILENT, "neither SSH nor a service answers", is_refused)
+
+
+def is_booting(node: str, site: Site) -> bool:
+    """Whether a boot is under way that has not outlasted a long self-test."""
+    boot = site.boots.current(node)
+    return boot is not None and boot.outcome == "running" and abs(time.time() - (boot.begin or 0.0)) < SILENCE
+
+
+async def _power(node: str, site: Site) -> Power:
+    try:
+        return await site.machines.controller(node).power()
+    except BmcError:
+        return Power.UNKNOWN
+
+
+async def wait_for_life(work: NodeWork, patience: float, silence: float) -> Signs:
+    """Wait until the node answers on SSH or is known to be dead, and return the last signs.
+
+    Args:
+        patience: seconds to wait for a node that lives, such as one whose timer will bring its old system back.
+        silence: seconds to wait for one that shows nothing.
+
+    Raises: as `wait_for_system`, for a node that asks for the passphrase of its disk.
+    """
+    loop = asyncio.get_running_loop()
+    begin = loop.time()
+    async for poll in Polls(INTERVAL):
+        signs = await signs_of(work.node, work.site)
+        if signs.life is Life.SILENT:
+            work.site.monitoring.login_failed(work.node, refuses_connections=signs.refuses_connections, is_denied=False)
+        if signs.life is Life.PASSPHRASE:
+            with work.unlimited():
+                await wait_for_system(work, SILENCE)
+            return Signs(Life.ANSWERS)
+        left = begin + (silence if signs.life is Life.SILENT else patience) - loop.time()
+        if signs.life in (Life.ANSWERS, Life.DEAD) or left <= 0:
+            break
+        why = "it may be in its self-test" if signs.life is Life.SILENT else "it is still running"
+        work.progress(f"{signs.text}; waiting up to {left:.0f} s more, because {why}")
+        # sshd shuts a host out that keeps failing to log in (PerSourcePenalties).
+        poll.interval = min(left, 3 * INTERVAL if signs.life is Life.LOCKED else INTERVAL)
+    return signs
+
+
+def require_restartable(work: NodeWork, signs: Signs) -> None:
+    """Raise `NodeFailedError` unless the BMC may, and can, restart the node."""
+    if signs.life is Life.LOCKED:
+        text = f"it may still be running, so its power was not cut: {signs.text}"
+        raise NodeFailedError("ssh-refused", text, (signs.text,))
+    if (problem := work.site.machines.unusable(work.node)) is not None:
+        raise NodeFailedError(
+            problem.id, f"it is not responding, and has no BMC to switch its power: {problem.message}"
+        )
+
+
+async def restart_for_rollback(
+    work: NodeWork,
+    id_: str,
+    signs: Signs,
+    observe: Callable[[], Awaitable[Signs]],
+    *,
+    seen: Callable[[], Awaitable[bool | None]] | None = None,
+) -> None:
+    """Run a step that restarts a node which has lost its login in an update. `observe` renews the `signs`.
+
+    Raises:
+        NotNeededError: the node has changed while the step waited.
+        NodeFailedError: "ssh-lost": its silence does not show that it needs a restart.
+    """
+
+    async def why_not() -> str:
+        now = await observe()
+        is_same = now.life in (signs.life, Life.DEAD)
+        return "" if is_same else f"it has changed meanwhile: {now.text or 'it answers'}"
+
+    if signs.life is not Life.DEAD and not work.history.was_begun(id_):
+        state = work.site.state(work.node)
+        if state.signs.console_moves and may_be_booting(state):
+            text = "its console is still printing, as during a file system check, so its power was not cut"
+            raise NodeFailedError("ssh-lost", text, (signs.text,))
+    with work.provided(why_not):
+        await work.act(id_, lambda: restart_by_bmc(work, signs), seen=seen, restores=True)
+
+
+def may_be_booting(state: NodeState) -> bool:
+    """A boot may also have begun unseen, if the console was opened only after the last login."""
+    last_login = state.facts.system.at if state.facts.system is not None else 0.0
+    return state.console.since > last_login or (state.stage is not None and state.stage.outcome != "healthy")
+
+
+async def restart_by_bmc(work: NodeWork, signs: Signs) -> None:
+    """Boot a node that does not answer. Unless it is known to be dead, its power button is pressed first. Only a node
+    that has been silent and ignores the button as well loses its power.
+
+    Raises:
+        NodeFailedError: "ssh-lost": it lives, and did not shut down.
+        BmcError: the BMC refuses, or does not answer.
+    """
+    controller = work.controller()
+    power = await controller.power()
+    if signs.life is not Life.DEAD and power is not Power.OFF:
+        work.progress("pressing its power button")
+        with contextlib.suppress(BmcError):  # a power strip has no button
+            await controller.order_power(PowerAction.SOFT)
+            await work.site.machines.wait_power(work.node, Power.OFF, SHUTDOWN_TIMEOUT)
+        signs, power = await signs_of(work.node, work.site), await controller.power()
+        if signs.life not in (Life.SILENT, Life.DEAD) and power is not Power.OFF:
+            text = (
+                "it is still running and did not shut down, so its power was not cut. Look at `plasmatui console "
+                f"{work.node}`."
+            )
+            raise NodeFailedError("ssh-lost", text, (signs.text,))
+    work.log(f"{work.node} is being restarted through its BMC: {signs.text}")
+    await restart(work, power)

@@ -1,0 +1,31 @@
+"""Tells a node that is seen to be down from one that is merely unreachable, and may still serve."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from plasmatui.model.evidence import restarts_after_crash
+from plasmatui.model.words import Power
+from plasmatui.operations.runner.site_access import Site
+
+RESET_LOOP: Final = 900.0
+"""Seconds for which the boot after a crash counts as one more that will crash. A self-test may take that long."""
+
+
+async def is_seen_down(node: str, site: Site) -> bool:
+    """Whether there is evidence that the node's system does not run. Silence is none."""
+    state = site.state(node)
+    if state.power.value is Power.OFF or state.runs_installer or state.signs.is_locked_up:
+        return True
+    boot = site.boots.current(node)
+    if boot is None or restarts_after_crash(state, time.time()):
+        return False
+    if boot.dead_end:
+        return True
+    has_just_begun = boot.outcome == "running" and abs(time.time() - (boot.begin or 0.0)) < RESET_LOOP
+    if not has_just_begun:
+        return False
+    # A system that resets after each panic is in its firmware most of the time.
+    earlier = (await site.boots.timelines(node, 2))[1:]
+    return any(each.halted and not each.resets_itself for each in earlier)

@@ -1,0 +1,319 @@
+"""Locks the flake once for a plan, so that every node gets the same source, whatever is saved or pushed meanwhile."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import hashlib
+import os
+import shutil
+import tempfile
+from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Final
+from urllib.parse import quote
+
+import msgspec
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.command import CommandError
+from plasmatui.model.operation import Order, UpdateOrder
+from plasmatui.model.system import LockedFlake, Pin, Renewal, flake_of
+from plasmatui.operations.runner.flake_regeneration import refresh_flake, unsettled_nodes
+from plasmatui.operations.runner.site_access import Site
+
+ISSUED: Final = "flake:"
+"""Journal key prefix, before a digest: this engine made that lock. An order comes from a client, and may not name
+another source than the inventory does."""
+
+_KEY_FIELDS: Final = ("reference", "revision", "dirty", "path", "directory")
+
+_COMPLETE: Final = ".git/plasmatui"
+"""The file that marks a finished checkout."""
+
+TIMEOUT: Final = 600.0
+"""Seconds for copying the flake to the store, and for fetching inputs that its lock file lacks."""
+
+_NEW_LAYOUT: Final = (
+    "The inventory's layout will replace the disko.nix of {}. An edited one will be kept in flake.replaced."
+)
+_NOT_LOCKED: Final = (
+    "The flake is not locked, so nodes that are built later would get any edit that you make during the operation: "
+)
+
+
+def builds(order: Order) -> bool:
+    return hasattr(order, "flake")
+
+
+async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Order, str]:
+    """Return the order with its flake as it is now. Also return a note if that was generated again, or cannot be
+    locked. Raises EditConflictError."""
+    if not builds(order):
+        return order, ""
+    inventory = site.inventory()
+    others = all(node in inventory.nodes and inventory.installer_of(node) for node in nodes)
+    if nodes and others and not isinstance(order, UpdateOrder):
+        return with_flake(order, None), ""  # their own installers build nothing
+    from plasmatui.flake.deployed import layouts_in
+    from plasmatui.flake.generated import draft_of, files_to_install, unchecked_copies
+
+    if isinstance(order, UpdateOrder):  # its nodes are installed, whoever has done that
+        installed = await asyncio.to_thread(layouts_in, inventory.flake_directory, nodes)
+        is_ours, generated = await refresh_flake(site, installed=installed, building=nodes)
+    else:
+        is_ours, generated = await refresh_flake(site, wiping=nodes, building=nodes)
+    generated = f"{generated} {_nix_path_note(order, nodes, inventory)}".strip()
+    try:
+        found, latest = await _lock(site), (site.latest or site.inventory)()
+        files: dict[str, str] = {}
+        if is_ours and not isinstance(order, UpdateOrder):
+            files = await asyncio.to_thread(files_to_install, latest, nodes)
+            if renewed := [node for node in nodes if f"nodes/{node}/disko.nix" in files]:
+                generated = f"{generated} {_NEW_LAYOUT.format(fold(renewed))}".strip()
+        elif is_ours and site.read_only:
+            files = (await asyncio.to_thread(draft_of, latest, installed)).changes
+        if files or (site.read_only and found.unlocked):
+            found = await _with_files(found, files, latest)
+        if isinstance(order, UpdateOrder):
+            found = await _renewed(found, site) if order.renew_lock else found
+            found = await asyncio.to_thread(_described, found)
+        found = await _kept_as_checkout(found, site)
+    except (CommandError, OSError, ValueError) as error:
+        why = str(error) or f"timed out after {TIMEOUT:g} s"
+        return with_flake(order, None), f"{generated} {_NOT_LOCKED}{why}".strip()
+    if found.unlocked:
+        site.evaluated.pop(found.reference, None)  # so an evaluation lasts only from a plan to its operation
+        generated = f"{generated} {_NOT_LOCKED}{_unlocked_text(found)}".strip()
+    if is_ours:
+        found = msgspec.structs.replace(found, copies=await asyncio.to_thread(unchecked_copies, inventory, nodes))
+        generated = " ".join((generated, *found.warnings)).strip()
+    if not (is_ours and unsettled_nodes(site).intersection(nodes)):  # otherwise it lacks their files, and is only shown
+        site.memory.put(_key(found, site), b"1")
+    return with_flake(order, found), generated
+
+
+def _unlocked_text(flake: LockedFlake) -> str:
+    return f"flake.lock does not name the input {', '.join(flake.unlocked)}. Commit the changes in that input."
+
+
+def _nix_path_note(order: Order, nodes: tuple[str, ...], inventory: Inventory) -> str:
+    """Return a note if an evaluation may search a NIX_PATH that is not the caller's."""
+    from plasmatui.nix import flake
+
+    own, files = os.environ.get("NIX_PATH"), (inventory.configurations.get(node) for node in nodes)
+    impure = "--impure" in inventory.policy.nix_options or any(each and each.file for each in files)
+    if not own or _nix_path_of(order) or not (impure or flake.default_file(inventory)):
+        return ""
+    return f"Nix uses the engine's NIX_PATH: {own}."
+
+
+def _nix_path_of(order: Order | None) -> str:
+    path = getattr(order, "nix_path", None)
+    return path if isinstance(path, str) else ""
+
+
+def with_nix_path(order: Order, given: str | None, planned: Order | None = None) -> Order:
+    """Return an order with the NIX_PATH of its plan, or else the client's. `given` is None if it may name none."""
+    path = "" if given is None else _nix_path_of(planned) or given
+    return msgspec.structs.replace(order, nix_path=path or msgspec.UNSET) if hasattr(order, "nix_path") else order
+
+
+def with_flake(order: Order, flake: LockedFlake | None) -> Order:
+    """Return an order with another lock, if it is one that builds."""
+    return msgspec.structs.replace(order, flake=flake or msgspec.UNSET) if builds(order) else order
+
+
+def is_foreign(order: Order, site: Site) -> bool:
+    """Whether the order has a lock that this engine did not make of the flake that the inventory names now."""
+    flake = flake_of(order)
+    return flake is not None and not site.memory.get(_key(flake, site))
+
+
+def building_from(site: Site, order: Order) -> Site:
+    """Return the site for an order: everything that is evaluated or built through it uses the order's lock."""
+    flake, nix_path = flake_of(order), _nix_path_of(order)
+    return with_source(site, flake.reference if flake else "", nix_path) if flake or nix_path else site
+
+
+def with_source(site: Site, reference: str, nix_path: str = "") -> Site:
+    """Return a site that builds from a flake reference."""
+    made: list[Inventory] = []  # the engine's inventory, and its copy
+
+    def inventory() -> Inventory:
+        now = site.inventory()
+        if not made or made[0] is not now:
+            made[:] = now, dataclasses.replace(now, locked_flake=reference, nix_path=nix_path or now.nix_path)
+        return made[1]
+
+    return dataclasses.replace(site, inventory=inventory)
+
+
+def _key(flake: LockedFlake, site: Site) -> str:
+    # Keys are stored, so the fields that came later count only if they can change what is done.
+    fields = ", ".join(f"{name}={getattr(flake, name)!r}" for name in _KEY_FIELDS)
+    text = f"({site.inventory().flake!r}, LockedFlake({fields})){flake.renewal or ''}"
+    return ISSUED + hashlib.sha256(text.encode()).hexdigest()[:32]
+
+
+async def _metadata(reference: str, inventory: Inventory, *options: str) -> LockedFlake:
+    """Let nix copy a flake to the store, and complete its lock file. Raises ValueError with nix's reason."""
+    from plasmatui.nix import flake, lockfile, programs
+    from plasmatui.nix.failures import explain
+    from plasmatui.nix.tools import find_tool, nix_environment
+
+    argv = (*flake.metadata_argv(str(find_tool("nix", inventory)), reference), *options)
+    messages = bytearray()
+    ran = await programs.run_local(argv, nix_environment(inventory), messages.extend)
+    if ran.code != 0:
+        failure = explain(ran.code, bytes(messages))
+        raise ValueError(f"{failure.message}. {failure.remedy}" if failure.remedy else failure.message)
+    found = flake.parse_locked(ran.out)
+    return msgspec.structs.replace(found, unlocked=await asyncio.to_thread(lockfile.unlocked, found, ran.out))
+
+
+async def _lock(site: Site) -> LockedFlake:
+    from plasmatui.nix import flake, programs
+
+    inventory = site.inventory()
+    if file := flake.default_file(inventory):
+        raise ValueError(f"{file} is not a flake")
+    reference = flake.reference(inventory)
+    if site.progress is not None:
+        site.progress("locking the flake")
+    async with asyncio.timeout(TIMEOUT):
+        found = await _metadata(reference, inventory, *(["--no-write-lock-file"] if site.read_only else []))
+        if found.unlocked and not site.read_only:  # nix 2.26 describes a clean repository without the lock it wrote
+            found = await _metadata(reference, inventory)
+        if found.dirty and not found.revision and inventory.flake_directory is not None:  # nix before 2.17
+            head = ("git", "-C", str(inventory.flake_directory), "rev-parse", "--verify", "--quiet", "HEAD")
+            revision = (await programs.run_local(head, os.environ, lambda _: None)).out.decode(errors="replace").strip()
+            found = msgspec.structs.replace(found, revision=revision if revision.isalnum() else "")
+    return found
+
+
+async def _kept_as_checkout(flake: LockedFlake, site: Site) -> LockedFlake:
+    """Return a flake with uncommitted changes as a checkout of the engine's own, which nobody edits."""
+    from plasmatui.nix import checkouts
+
+    if not (flake.dirty and flake.revision):
+        return flake
+    kept = site.jobs / "checkouts" / f"{flake.revision[:12]}-{Path(flake.path).name}"
+    async with site.writing, asyncio.timeout(TIMEOUT):
+        if not (kept / _COMPLETE).exists():
+            await asyncio.to_thread(copy_flake, flake, Path(flake.path), kept, {})
+            if not await as_checkout(kept, flake, site.inventory()):
+                await asyncio.to_thread(shutil.rmtree, kept)
+                return flake
+        kept.touch()
+        await asyncio.to_thread(checkouts.prune, kept.parent)
+    return msgspec.structs.replace(flake, reference=reference_to(kept, flake))
+
+
+async def as_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> bool:
+    """Let a copy of a flake in git know its revision, as `self.dirtyRev`. Return whether nix accepts that."""
+    from plasmatui.nix import checkouts
+
+    original = inventory.flake_directory
+    if not flake.revision or original is None:
+        return False
+    with contextlib.suppress(ValueError):
+        if await checkouts.make(copy, original, flake.revision):
+            await _metadata(reference_to(copy, flake, "git+file://"), inventory)
+            (copy / _COMPLETE).touch()
+            return True
+    shutil.rmtree(copy / ".git", ignore_errors=True)
+    return False
+
+
+def _described(flake: LockedFlake) -> LockedFlake:
+    """Return a flake with the facts on which the offer of new packages rests, as far as they can be read."""
+    from plasmatui.flake.deployed import was_rendered
+    from plasmatui.nix import lockfile
+
+    lock = lockfile.stored(flake)
+    try:
+        date = lockfile.pins(lockfile.read(lock)).get("nixpkgs", Pin()).date
+    except (OSError, ValueError):
+        return flake
+    return msgspec.structs.replace(flake, generated=was_rendered(lock.parent), packages_date=date)
+
+
+async def _renewed(flake: LockedFlake, site: Site) -> LockedFlake:
+    """Return a copy of a flake with a new lock. If nothing is newer or the renewal fails, return the flake itself with
+    that result. The flake's own files stay as they are."""
+    from plasmatui.nix import lockfile
+
+    inventory = site.inventory()
+    directory = inventory.flake_directory
+    try:
+        if directory is None:
+            raise ValueError(
+                f"{inventory.flake} is not on this host. Run `nix flake update` where you edit the flake, and push "
+                "the result."
+            )
+        if not os.access(directory, os.W_OK):
+            raise ValueError(
+                f"the engine may not write to {directory}. Run `nix flake update` there as the directory's owner."
+            )
+        if site.progress is not None:
+            site.progress("fetching the newest inputs of the flake")
+        old = lockfile.read(lockfile.stored(flake))
+        # Without --refresh, nix trusts what it fetched within an hour.
+        new = await _lock_copy(partial(_without_lock, flake), inventory, "--refresh")
+        if new.unlocked:
+            raise ValueError(_unlocked_text(new))
+        changes = lockfile.changes(old, lockfile.read(lockfile.stored(new)))
+    except (OSError, ValueError) as error:
+        return msgspec.structs.replace(flake, renewal=Renewal(problem=str(error) or f"timed out after {TIMEOUT:g} s"))
+    if changes:
+        flake = msgspec.structs.replace(flake, reference=new.reference, path=new.path, dirty=bool(flake.revision))
+    return msgspec.structs.replace(flake, renewal=Renewal(changes, lockfile.digest(old)))
+
+
+async def _with_files(flake: LockedFlake, files: Mapping[str, str], inventory: Inventory) -> LockedFlake:
+    """Return a copy of a flake that has these files, and a complete lock."""
+    new = await _lock_copy(partial(copy_flake, flake, Path(flake.path), files=files), inventory)
+    return msgspec.structs.replace(
+        flake, reference=new.reference, path=new.path, dirty=bool(flake.revision), unlocked=new.unlocked
+    )
+
+
+async def _lock_copy(make: Callable[[Path], str], inventory: Inventory, *options: str) -> LockedFlake:
+    """Lock a copy of a flake. `make` writes it into a directory, and returns a reference to it."""
+    with tempfile.TemporaryDirectory(prefix="plasmatui-lock-") as temporary:
+        copy = await asyncio.to_thread(make, Path(temporary, "source"))
+        async with asyncio.timeout(TIMEOUT):
+            return await _metadata(copy, inventory, *options)
+
+
+def _without_lock(flake: LockedFlake, target: Path) -> str:
+    from plasmatui.nix import lockfile
+
+    return copy_flake(flake, Path(flake.path), target, {lockfile.NAME: None})
+
+
+def copy_flake(flake: LockedFlake, source: Path, target: Path, files: Mapping[str, str | None]) -> str:
+    """Make `target` the same as `source`, but for some files of the flake; None removes one. Return a reference."""
+    if not source.is_absolute():  # an empty path would be the working directory
+        raise FileNotFoundError("nix has named no copy of the flake in its store")
+    if source != target:
+        shutil.rmtree(target, ignore_errors=True)
+        shutil.copytree(source, target, symlinks=True)
+        for each, _, _ in os.walk(target):
+            os.chmod(each, 0o700)  # nothing in the store can be written
+    for name, text in files.items():
+        file = target / flake.directory / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.unlink(missing_ok=True)
+        if text is not None:
+            file.write_text(text, "utf-8", "surrogateescape")
+    return reference_to(target, flake)
+
+
+def reference_to(copy: Path, flake: LockedFlake, scheme: str = "") -> str:
+    scheme = scheme or ("git+file://" if (copy / _COMPLETE).exists() else "path:")
+    return f"{scheme}{quote(str(copy))}" + (f"?dir={quote(flake.directory)}" if flake.directory else "")

@@ -1,0 +1,50 @@
+"""Generates our own flake again before anything is built from it, since the inventory may have changed."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping
+
+from plasmatui.inventory.renames import machines_of, new_names
+from plasmatui.operations.runner.pending_folder_moves import DUE_MOVES, due_moves, names_in
+from plasmatui.operations.runner.site_access import Site
+
+
+async def refresh_flake(
+    site: Site,
+    *,
+    installed: Mapping[str, str] | None = None,
+    wiping: Collection[str] = (),
+    building: Collection[str] = (),
+) -> tuple[bool, str]:
+    """Bring a generated flake up to date; see `generate_again`. Return whether it is now, and what the user should
+    know. For a read-only plan, only check that it could be. Raises EditConflictError."""
+    from plasmatui.flake.generated import draft_of, generate_again, is_generated, place_of
+    from plasmatui.flake.own_modules import module_notes
+    from plasmatui.pxe.render.files import WriteError
+    from plasmatui.pxe.render.quoting import RefusedError
+    from plasmatui.pxe.render.site import SiteError
+
+    if not await asyncio.to_thread(is_generated, site.inventory()):
+        return False, ""
+    async with site.writing:
+        inventory = (site.latest or site.inventory)()
+        try:
+            if site.read_only:
+                notes = (await asyncio.to_thread(draft_of, inventory, installed or {})).check_edits(building)
+                notes += await asyncio.to_thread(module_notes, place_of(inventory))
+            else:
+                notes = await asyncio.to_thread(
+                    generate_again, inventory, installed, wiping, building=building, untouched=unsettled_nodes(site)
+                )
+            return True, " ".join(notes)
+        except (SiteError, RefusedError, WriteError, OSError) as error:
+            return False, f"The flake could not be regenerated, and is used as it is: {error}"
+
+
+def unsettled_nodes(site: Site) -> set[str]:
+    """Return the names whose folders have yet to follow their machines, now or when an operation has ended."""
+    names = names_in(due_moves(site.memory.get(DUE_MOVES)))
+    if site.latest is not None and site.latest().nodes is not site.inventory().nodes:
+        names |= names_in(new_names(machines_of(site.inventory()), machines_of(site.latest())))
+    return names

@@ -1,0 +1,38 @@
+"""Timers for identify lights, which outlive the operation that has switched them on."""
+
+from __future__ import annotations
+
+import asyncio
+
+from plasmatui.model.event import IdentifySeen
+from plasmatui.model.operation import IdentifyOrder, OperationRecord
+from plasmatui.model.words import OperationState
+from plasmatui.operations.runner.interfaces import Ledger
+
+
+class Lights:
+    """Tracks identify lights that switch off after a time. BMCs do not report this, so a timer updates the state."""
+
+    def __init__(self, ledger: Ledger) -> None:
+        self._ledger = ledger
+        self._timers: dict[str, asyncio.TimerHandle] = {}
+
+    def follow(self, record: OperationRecord, order: IdentifyOrder) -> None:
+        """Update the lights when an identify operation has ended."""
+        for node in record.nodes:
+            if node.state is not OperationState.DONE:
+                continue
+            earlier = self._timers.pop(node.node, None)
+            if earlier is not None:
+                earlier.cancel()
+            if order.seconds > 0:
+                loop = asyncio.get_running_loop()
+                self._timers[node.node] = loop.call_later(order.seconds, self._out, node.node)
+
+    def close(self) -> None:
+        for timer in self._timers.values():
+            timer.cancel()
+
+    def _out(self, node: str) -> None:
+        self._timers.pop(node, None)
+        self._ledger.tell(node, "engine", IdentifySeen(False))

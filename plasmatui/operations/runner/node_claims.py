@@ -1,0 +1,136 @@
+"""Decides what an order may do with a node that another operation has. Pure functions.
+
+An order waits only behind an operation that is at work. A node that merely waits for its turn is lent to it, and a
+power order never waits for an operation that itself waits for the machine or for a person.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final
+
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.step import Effect, Phase, StepRecord
+from plasmatui.model.words import OperationState, StepResult
+from plasmatui.operations.runner.errors import STOP
+
+LONG_WAIT: Final = 120.0
+"""Seconds that a step may take from which on it waits for a machine to boot or shut down, not for a BMC's answer."""
+
+STUCK_DRAIN: Final = 10.0
+"""Seconds after which a drain is taken to wait for its node. The next line of a script comes sooner, and waits."""
+
+_STARTS: Final = (Effect.STOPS_MACHINE, Effect.POWERS_ON)
+
+
+class Access(Enum):
+    FREE = "free"
+    """No operation has the node, or it is lent by one that has not touched it."""
+
+    WAITS = "waits"
+    CUTS_IN = "cuts-in"
+    """A power order acts at once, while the other operation waits for the machine."""
+
+    REFUSED = "refused"
+
+
+class Pause(Enum):
+    """Why an operation does nothing with a node, where the node's record does not show it."""
+
+    NONE = "none"
+    PACE = "pace"
+    """It has not begun with the node, since others go first."""
+
+    GUARD = "guard"
+    HELD = "held"
+
+
+@dataclass(frozen=True)
+class Claim:
+    """`holder`: the operation that has the node, 0 for none. `text` says in words what follows from that."""
+
+    access: Access = Access.FREE
+    holder: int = 0
+    text: str = ""
+
+
+def claim(number: int, row: NodeRecord, pause: Pause, *, lends: bool, power: bool, now: float = 0.0) -> Claim:
+    """Return what an order may do with the node of operation `number`.
+
+    Args:
+        lends: False if that operation must come first even while it only waits for the node's turn.
+        power: the order is a power order.
+        now: Unix seconds if the order is given at this moment; 0 if it is waiting already.
+    """
+    node = row.node
+    step = (
+        row.steps[-1]
+        if row.steps and row.steps[-1].result is None and row.state is not OperationState.WAITING
+        else None
+    )
+    stands = pause is Pause.HELD or row.state is OperationState.HELD
+    queues = pause in (Pause.PACE, Pause.GUARD) or (step is not None and step.effect is Effect.QUEUES)
+    if (stands or (queues and lends)) and not is_touched(row):
+        return Claim(
+            Access.FREE, number, f"operation {number} has not changed {node} yet, and will continue after this one"
+        )
+    if not power:
+        return waiting(node, number)
+    cancel = f"plasmatui ops cancel {number} {node}"
+    if stands:
+        way = f"plasmatui ops release {number} {node} {STOP}" if STOP in row.answers else cancel
+        return Claim(
+            Access.REFUSED, number, f"{node}: operation {number} is held halfway. To free the node, run `{way}`."
+        )
+    if step is not None and _waits_for_machine(row, step):
+        text = (
+            f'operation {number} is waiting for {node} ("{step.text}"). '
+            f"This one will run immediately, and operation {number} will continue."
+        )
+        return Claim(Access.CUTS_IN, number, text)
+    if step is not None and step.effect is Effect.MOVES_WORK and now - step.begin >= STUCK_DRAIN:
+        return Claim(
+            Access.REFUSED,
+            number,
+            f"{node}: operation {number} is waiting for the node to drain. To free the node, run `{cancel}`.",
+        )
+    return waiting(node, number)
+
+
+def waiting(node: str, number: int) -> Claim:
+    return Claim(
+        Access.WAITS, number, f"{node} is in use by operation {number}, so this one will wait for it to finish"
+    )
+
+
+def is_touched(row: NodeRecord) -> bool:
+    """Whether an operation has done more to a node than to prepare."""
+    return any(
+        step.effect.disturbs or step.effect is Effect.POWERS_ON or (step.effect.changes and step.phase is Phase.SWITCH)
+        for step in _begun(row)
+    )
+
+
+def booted_until(row: NodeRecord, end: float) -> float:
+    """Return until when an operation that ended at `end` was booting a node, in Unix seconds; 0 if it never did."""
+    changes = [step for step in _begun(row) if step.effect.changes]
+    last = max((index for index, step in enumerate(changes) if step.effect in _STARTS), default=None)
+    if last is None:
+        return 0.0
+    return changes[last + 1].begin if last + 1 < len(changes) else end
+
+
+def _waits_for_machine(row: NodeRecord, step: StepRecord) -> bool:
+    if step.effect is Effect.QUEUES:
+        return is_touched(row)
+    if step.effect is not Effect.LOOKS or step.limit < LONG_WAIT or step.phase in (Phase.BUILD, Phase.COPY):
+        return False
+    if step.phase is Phase.REBOOT:  # also before the operation has restarted it, as `recover` waits out a silence
+        return True
+    effects = [each.effect for each in _begun(row) if each.effect.disturbs or each.effect is Effect.POWERS_ON]
+    return bool(effects) and effects[-1] in (*_STARTS, Effect.INTERRUPTS)
+
+
+def _begun(row: NodeRecord) -> list[StepRecord]:
+    return [step for step in row.steps if step.result is not StepResult.SKIPPED]

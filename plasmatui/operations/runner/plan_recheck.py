@@ -1,0 +1,81 @@
+"""Compares a node with the confirmed plan before anything is done to it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui.model.operation import Basis
+from plasmatui.operations.runner.context import OperationContext
+from plasmatui.operations.runner.errors import LEAVE, STOP, NodeFailedError
+from plasmatui.operations.runner.node_in_use import lost_cluster_refusal
+from plasmatui.operations.runner.plan_contract import FRESH
+from plasmatui.operations.runner.site_access import Site
+
+CONTINUE: Final = "continue"
+"""Answer that accepts a node which is no longer as the plan described it."""
+
+
+class TurnCheck:
+    """The comparison for one node's part of an operation.
+
+    Args:
+        ask: holds the node until a person gives one of the answers.
+
+    Attributes:
+        system: store path of the system that the node will get, once it is known.
+    """
+
+    def __init__(
+        self, node: str, site: Site, context: OperationContext, ask: Callable[[str, dict[str, str]], Awaitable[str]]
+    ) -> None:
+        self.system = ""
+        self._node = node
+        self._site = site
+        self._contract = context.contract
+        self._unattended = context.unattended
+        self._override = context.override
+        self._ask = ask
+        self._origin, self._break_lock = context.origin, context.break_lock
+        self._begun = time.monotonic()
+
+    async def before_bmc(self) -> None:
+        """Return unless the node's BMC now reports another machine.
+
+        Raises:
+            NodeFailedError: "identity-mismatch".
+        """
+        since = max(self._begun, time.monotonic() - FRESH)
+        if (problem := await self._contract.another_bmc(self._node, since)) is not None:
+            raise NodeFailedError(problem.id, problem.message)
+
+    async def before_disturbing(self, basis: Basis, accept: Callable[[Basis], None]) -> None:
+        """Return when the node is as `basis` describes it, or a person has accepted the difference.
+
+        Raises:
+            NodeFailedError: "identity-mismatch", "locked", "refused".
+            NodeLeftError: the operation was cancelled during the question.
+        """
+        node = self._node
+        while True:
+            await self._site.refresh()
+            await self._contract.observe((node,))
+            if (problem := self._contract.objection(node, self.system)) is not None:
+                raise NodeFailedError(problem.id, problem.message)
+            if not self._override and (refusal := lost_cluster_refusal(self._contract.order, (node,), self._site)):
+                raise NodeFailedError("refused", f"{node}: {refusal}")
+            if basis.lock and not self._break_lock and (locked := self._site.locked((node,), self._origin)):
+                raise NodeFailedError("locked", f"{locked}; it was not disrupted")
+            differences = self._contract.differences(node, basis, self.system)
+            if not differences:
+                return
+            basis = replace(self._contract.basis(node), hazards=basis.hazards)  # this question names no hazard
+            text = f"{node} is no longer as the plan described it: {'; '.join(differences)}"
+            if self._unattended or await self._ask(text, {CONTINUE: "continue as planned", **LEAVE}) == STOP:
+                raise NodeFailedError(
+                    "refused", f"{text}. The node was not disrupted. Run the command again to get a new plan."
+                )
+            accept(basis)

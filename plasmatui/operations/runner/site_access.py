@@ -1,0 +1,136 @@
+"""Everything that an operation can reach, in one object."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from plasmatui.coordination.coordinator import Alone, Coordinator
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.health import GroupState, NodeServices
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import Origin
+from plasmatui.operations.booting_nics import Cards
+from plasmatui.operations.runner.interfaces import (
+    Boots,
+    Guard,
+    Identities,
+    Ledger,
+    Machines,
+    Memory,
+    Monitoring,
+    NoIdentities,
+    NoMonitoring,
+    ShortMemory,
+)
+from plasmatui.operations.runner.pacing import Copies
+
+if TYPE_CHECKING:  # imported when first used: asyncssh and httpx take a fifth of a second each
+    from plasmatui.cluster.clients import ClusterClients
+    from plasmatui.inventory.text.edit import Editor
+    from plasmatui.remote.hosts import Hosts
+    from plasmatui.workloads.registry import Workloads
+
+
+BUILDS = max(2, len(os.sched_getaffinity(0)) // 2)
+"""Number of systems that are built at the same time. Most of the build of a system needs only one core."""
+
+Change = Callable[["Editor"], None]
+"""A change of the inventory, applied with an editor to the current file. Raises `EditError`."""
+
+Amend = Callable[[Change], Awaitable[str]]
+
+
+async def _no_file() -> None:
+    """An inventory that only exists in memory does not change."""
+
+
+async def _no_console(node: str, since: float, limit: int) -> bytes:
+    return b""
+
+
+async def _no_recording(node: str, until: float, limit: int) -> tuple[int, bytes]:
+    return 0, b""
+
+
+@dataclass(frozen=True)
+class Site:
+    """The engine and the external systems, as operations use them.
+
+    Attributes:
+        inventory: the one in use now.
+        hosts: SSH to nodes. cluster: the APIs of the cluster's services.
+        workloads: what puts work on the nodes.
+        cordoned: nodes that are out of service, or will be soon.
+        amend: writes a change to the inventory file and then uses the new inventory. Returns the diff, "" if
+            nothing changed. Raises `EditError`.
+        locked: returns which nodes other people have locked, who and why; "" if none.
+        jobs: directory for the state of local programs that keep running when the engine ends.
+        stood_still: returns for how many seconds this host stood still (suspended, paused, stopped) since a Unix
+            time.
+        engine: the engine's id, "" for none.
+        other_engine: returns why another engine seems to work on these machines, "" if none does.
+        coordinator: shares with engines on other hosts what each does to these machines.
+        state: returns what the engine knows about a node now, its facts included.
+        services, groups: a node's services and the raft groups, as they were last checked.
+        failed: the failed operations that nobody has retried, superseded or dismissed.
+        refresh: reads the inventory again if it changed on disk. An invalid one is ignored.
+        latest: the inventory as it was read last. `inventory` keeps the old entries of nodes in operations.
+        progress: while a plan is made, shows what it waits for. None: nobody will read the plan.
+        output: while a plan is made, takes what its programs print.
+        read_only: the plan is for a client that may change nothing, so it writes no file of the site.
+        console: returns what a node's console printed since a Unix time; at most so many bytes, the last ones.
+        console_until: the same up to a Unix time, after the offset of the first byte.
+        told: what programs of this host reported about themselves, by path and modification time. `asking` is held
+            during the query, so that each program is asked only once.
+        building: held while a system is built. Evaluations have their own queue, `nix.evaluation_queue`.
+        evaluated: nix's output by locked flake and command.
+        writing: held while files of the flake are written.
+        copies: limits copies of closures to nodes: how many at once, and how much bandwidth.
+        cards: the network cards that ask to boot, for the nodes that learn theirs.
+    """
+
+    machines: Machines
+    ledger: Ledger
+    boots: Boots
+    guard: Guard
+    inventory: Callable[[], Inventory]
+    hosts: Callable[[], Hosts]
+    cluster: Callable[[], ClusterClients]
+    cordoned: Callable[[], frozenset[str]]
+    jobs: Path
+    amend: Amend
+    workloads: Workloads = field(kw_only=True)
+    locked: Callable[[tuple[str, ...], Origin], str] = lambda _, __: ""
+    stood_still: Callable[[float], float] = lambda _: 0.0
+    engine: str = ""
+    other_engine: Callable[[], str] = lambda: ""
+    coordinator: Coordinator = field(default_factory=Alone)
+    state: Callable[[str], NodeState] = NodeState
+    identities: Identities = field(default_factory=NoIdentities)
+    services: Callable[[str], NodeServices | None] = lambda _: None
+    groups: Callable[[], tuple[GroupState, ...]] = tuple
+    failed: Callable[[], tuple[FailedOperation, ...]] = field(default=tuple, kw_only=True)
+    memory: Memory = field(default_factory=ShortMemory)
+    refresh: Callable[[], Awaitable[None]] = _no_file
+    latest: Callable[[], Inventory] | None = None
+    progress: Callable[[str], None] | None = None
+    output: Callable[[str], None] = field(default=lambda _: None, kw_only=True)
+    read_only: bool = field(default=False, kw_only=True)
+    building: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(BUILDS))
+    evaluated: dict[str, dict[tuple[str, ...], bytes]] = field(default_factory=dict)
+    copies: Copies = field(default_factory=Copies)
+    console: Callable[[str, float, int], Awaitable[bytes]] = field(default=_no_console, kw_only=True)
+    console_until: Callable[[str, float, int], Awaitable[tuple[int, bytes]]] = field(
+        default=_no_recording, kw_only=True
+    )
+    told: dict[tuple[str, int], str] = field(default_factory=dict)
+    asking: asyncio.Lock = field(default_factory=asyncio.Lock)
+    writing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    cards: Cards = field(default_factory=Cards, kw_only=True)
+    monitoring: Monitoring = field(default_factory=NoMonitoring, kw_only=True)

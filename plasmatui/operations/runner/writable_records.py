@@ -1,0 +1,55 @@
+"""Checks that an operation can write its records on this host: the journal, and the inventory if it changes it.
+
+This is checked in the plan, and again before a node is disturbed. Otherwise a node could be taken out of service for an
+inventory change that then fails, or for a wipe that is refused without a journal.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Iterable
+from pathlib import Path
+
+from plasmatui.inventory.text.edit import EditError
+from plasmatui.inventory.text.replacing import check_writable
+from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect
+from plasmatui.model.wire import Problem
+from plasmatui.operations.runner.site_access import Site
+
+ROOM = 1 << 20
+"""Bytes that must be free for the records of an installation."""
+
+
+async def unwritable(steps: Iterable[Step], site: Site) -> Problem | None:
+    """Return why a file that the steps write cannot be written, or None."""
+    steps = tuple(steps)
+    if any(step.destroys for step in steps):
+        why = await site.ledger.trouble() or await asyncio.to_thread(_no_room, site.jobs)
+        if why:
+            text = (
+                f"{why}. Nothing that destroys data starts without the journal. `plasmatui engine status` shows where "
+                "it is."
+            )
+            return Problem("journal", text)
+    if any(step.effect is Effect.EDITS_INVENTORY for step in steps):
+        try:
+            await asyncio.to_thread(check_writable, site.inventory().path)
+        except EditError as error:
+            text = f"{error}. Let the engine's user write the file and its directory, or edit the file by hand."
+            return Problem("inventory", text)
+    return None
+
+
+def _no_room(directory: Path) -> str:
+    """Return why the engine's directory cannot be written to, or ""."""
+    there = next((each for each in (directory, *directory.parents) if each.exists()), directory)
+    try:
+        info = os.statvfs(there)
+    except OSError as error:
+        return f"{there}: {error.strerror or error}"
+    free = info.f_frsize * (info.f_bfree if os.geteuid() == 0 else info.f_bavail)  # root may use reserved blocks
+    if info.f_flag & os.ST_RDONLY or not os.access(there, os.W_OK):
+        return f"the journal is not kept: {there} cannot be written"
+    return f"the journal is not kept: the disk of {there} is full" if free < ROOM else ""

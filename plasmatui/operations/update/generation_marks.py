@@ -1,0 +1,142 @@
+"""What the engine remembers of a node's generations. Their marks lie on the node's root file system, which cannot be
+read when the node no longer boots."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from plasmatui.decoding import prepare_decoding
+from plasmatui.model.facts import SystemFacts
+from plasmatui.model.system import Mark
+from plasmatui.nix.system_history import Entry, entry_of
+from plasmatui.operations.runner.interfaces import Memory
+
+GENERATIONS: Final = "generations:"
+"""Journal key prefix, before a node's name."""
+
+MAX_BOOTED: Final = 10
+"""Booted systems that are remembered for each node. Boot menus rarely have entries for more."""
+
+
+class Boot(msgspec.Struct, frozen=True):
+    """The last boot of a system that ended in a login.
+
+    Attributes:
+        seen: Unix seconds of that login.
+        number: of its generation; 0 if not known.
+        created: Unix seconds at which that was created, or else first seen.
+    """
+
+    id: str
+    seen: float
+    number: int = 0
+    created: float = 0.0
+
+
+class KnownMarks(msgspec.Struct, frozen=True):
+    """The generations of one node.
+
+    Attributes:
+        marks: by system.
+        tried: systems that `recover` has tried in vain since the node last booted by itself or passed a health gate.
+        unbootable: those of them whose boot was seen to fail.
+        booted: the systems that are known to boot, the most recent one last. Passing the gate does not prove that.
+        broken: the default system that `recover` saw fail, until it has booted or was marked.
+        default: the system that it was to boot next at the last login; "" in records up to version 0.11.0.
+    """
+
+    marks: dict[str, Mark] = {}
+    tried: frozenset[str] = frozenset()
+    unbootable: frozenset[str] = frozenset()
+    booted: dict[str, Boot] = {}
+    broken: str = ""
+    default: str = ""
+
+    @property
+    def default_has_worked(self) -> bool:
+        """Whether the default system has booted up to a login, and was not rejected since."""
+        default = self.default or self.broken or next(reversed(self.booted), "")
+        return default in self.booted and self.marks.get(default) is not Mark.REJECTED
+
+    def without_attempts(self) -> KnownMarks:
+        return replace(self, tried=frozenset(), unbootable=frozenset())
+
+
+prepare_decoding(KnownMarks)
+
+
+def known_marks(node: str, memory: Memory) -> KnownMarks:
+    try:
+        return msgspec.json.decode(memory.get(GENERATIONS + node) or b"{}", type=KnownMarks)
+    except msgspec.DecodeError:  # another version wrote it
+        return KnownMarks()
+
+
+def note_history(node: str, memory: Memory, history: Sequence[Entry]) -> None:
+    """Remember all generations, as they were just read from the node."""
+    known = known_marks(node, memory)
+    booted = dict(known.booted)
+    for system, boot in known.booted.items():
+        if entry := entry_of(history, system):
+            booted[system] = replace(boot, number=entry.number, created=entry.created)
+    marks = {entry.system: entry.mark for entry in history}
+    _store(node, memory, replace(known, marks=marks, booted=booted))
+
+
+def note_marks(node: str, memory: Memory, marks: Mapping[str, Mark]) -> None:
+    """Remember marks that are being set on the node."""
+    known = known_marks(node, memory)
+    if Mark.GOOD in marks.values():
+        known = known.without_attempts()
+    if known.broken in marks:
+        known = replace(known, broken="")
+    _store(node, memory, replace(known, marks={**known.marks, **marks}))
+
+
+def note_login(node: str, memory: Memory, facts: SystemFacts) -> None:
+    """Remember that the node's booted system does boot, and which one it boots next."""
+    known = known_marks(node, memory)
+    has_booted_default = facts.booted == facts.running and facts.base == facts.next
+    default = facts.booted if has_booted_default else facts.next  # the booted one may be its specialisation
+    if default != known.default:
+        known = replace(known, default=default)
+        _store(node, memory, known)
+    earlier = known.booted.get(facts.booted, Boot("", facts.at))
+    if not facts.booted or earlier.id == facts.boot_id:
+        return
+    boot = Boot(facts.boot_id, facts.at, earlier.number, earlier.created or earlier.seen)
+    if facts.booted == facts.profile:
+        boot = replace(boot, number=facts.generation)
+    others = [(system, each) for system, each in known.booted.items() if system != facts.booted]
+    known = replace(known, booted=dict([*others, (facts.booted, boot)][-MAX_BOOTED:]))
+    if facts.booted in (facts.next, known.broken):  # its default boots, so whatever stopped the others may have passed
+        known = known.without_attempts()
+    if facts.booted == known.broken:
+        known = replace(known, broken="")
+    _store(node, memory, known)
+
+
+def note_broken_default(node: str, memory: Memory, system: str) -> None:
+    _store(node, memory, replace(known_marks(node, memory), broken=system))
+
+
+def note_attempt(node: str, memory: Memory, system: str, *, is_unbootable: bool) -> None:
+    known = known_marks(node, memory)
+    unbootable = known.unbootable | {system} if is_unbootable else known.unbootable
+    _store(node, memory, replace(known, tried=known.tried | {system}, unbootable=unbootable))
+
+
+def forget_attempts(node: str, memory: Memory) -> None:
+    _store(node, memory, known_marks(node, memory).without_attempts())
+
+
+def forget_generations(node: str, memory: Memory) -> None:
+    _store(node, memory, KnownMarks())
+
+
+def _store(node: str, memory: Memory, known: KnownMarks) -> None:
+    memory.put(GENERATIONS + node, msgspec.json.encode(known))

@@ -1,0 +1,120 @@
+"""New packages for an update: the offer to renew the flake's lock, what that changes, and writing the new lock.
+
+The plan renews a copy of the flake (`runner/flake_locking.py`). The flake's own lock is replaced only when a node has
+the new system, so a refused plan or a failed canary leaves it as it was.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui import units
+from plasmatui.base.files import write_atomic
+from plasmatui.model.operation import NodePlan, Step, UpdateOrder
+from plasmatui.model.step import Effect
+from plasmatui.model.system import InputChange, LockedFlake, Pin, Renewal, flake_of
+from plasmatui.nix import lockfile
+from plasmatui.operations.runner.node_work import NodeWork
+from plasmatui.operations.runner.site_access import Site
+
+OLD: Final = 7 * 86400.0
+"""Age of a generated flake's packages from which a plan offers new ones, also if it has other changes."""
+
+STALE: Final = 31 * 86400.0
+"""Age from which the newest nixpkgs of a branch suggests that its release has ended. A living one moves every week."""
+
+MAX_NAMED: Final = 6
+
+STEP = "write-lock"
+
+
+def lock_steps(order: UpdateOrder) -> tuple[Step, ...]:
+    """Return the step of `keep_lock`, if the order renews the lock."""
+    text = "Save the renewed flake.lock (done once, by the first node that is updated)"
+    step = Step(STEP, text, f"write {lockfile.NAME}", 60.0, effect=Effect.HARMLESS, repeatable=True)
+    return (step,) if order.renew_lock else ()
+
+
+def not_renewed(order: UpdateOrder) -> str:
+    """Return why an order that is to renew the lock cannot do so, or ""."""
+    flake = flake_of(order)
+    if not order.renew_lock:
+        return ""
+    why = flake.renewal.problem if flake is not None and flake.renewal is not None else "the flake cannot be locked"
+    return f"the lock was not renewed: {why}" if why else ""
+
+
+def with_lock_notes(order: UpdateOrder, plans: tuple[NodePlan, ...]) -> tuple[NodePlan, ...]:
+    """Add to the first plan what the renewal changes, or the offer of one."""
+    flake, taking = flake_of(order), [plan for plan in plans if not plan.skipped]
+    if flake is None or not taking:
+        return plans
+    notes: list[str] = []
+    if flake.renewal is not None:
+        changes = flake.renewal.changes
+        notes = [_change_text(each) for each in changes[:MAX_NAMED]] or ["The lock is up to date: no input is newer"]
+        notes += [f"{len(changes) - MAX_NAMED} more inputs change"] if changes[MAX_NAMED:] else []
+        if 0 < flake.packages_date < time.time() - STALE:
+            notes.append(
+                f"nixpkgs is still from {units.date(flake.packages_date)}, so its release may get no more security "
+                "fixes. Name the next release in flake.nix"
+            )
+    elif flake.generated and (
+        0 < flake.packages_date < time.time() - OLD or all(plan.consequences.unchanged for plan in taking)
+    ):
+        date = f" from {units.date(flake.packages_date)}" if flake.packages_date else ""
+        notes = [f"The flake is locked to packages{date}. For newer ones, add --renew-lock (p in the dialog)"]
+    return tuple(replace(plan, notes=(*plan.notes, *notes)) if plan is taking[0] else plan for plan in plans)
+
+
+def _change_text(change: InputChange) -> str:
+    return f"New lock: {change.name} {_pin_text(change.old)} -> {_pin_text(change.new)}"
+
+
+def _pin_text(pin: Pin) -> str:
+    return (pin.revision[:7] or "none") + (f" ({units.date(pin.date)})" if pin.date else "")
+
+
+async def keep_lock(work: NodeWork, *, changed: bool) -> None:
+    """Run the step of `lock_steps`. The node has its system by now, so a lock that cannot be written only warns."""
+    flake = work.flake
+    if not work.is_planned(STEP) or flake is None or (renewal := flake.renewal) is None:
+        return
+    if not (renewal.changes and changed):
+        work.skip(STEP, "this node has not tried the new lock" if renewal.changes else "the lock is up to date")
+        return
+
+    async def write() -> None:
+        try:
+            problem = await asyncio.to_thread(_write, flake, renewal, _directory(work.site) / lockfile.NAME)
+        except OSError as error:
+            problem = str(error)
+        if problem:
+            text = f"the renewed flake.lock could not be saved, so the next update needs --renew-lock again: {problem}"
+            work.update(message="; ".join(filter(None, (work.record.message, text))))
+
+    with work.uncancelled():
+        await work.act(STEP, write)
+
+
+def _directory(site: Site) -> Path:
+    directory = site.inventory().flake_directory
+    if directory is None:
+        raise FileNotFoundError("the inventory names no flake on this host any more")
+    return directory
+
+
+def _write(flake: LockedFlake, renewal: Renewal, path: Path) -> str:
+    """Replace the lock that the plan has renewed. Return why it was left alone, or "". Raises OSError."""
+    new, now = lockfile.stored(flake).read_bytes(), lockfile.read(path)
+    if now == new:
+        return ""
+    if lockfile.digest(now) != renewal.replaces:
+        return f"somebody has changed {path} since the plan"
+    write_atomic(path.resolve(), new, path.stat().st_mode & 0o777 if now else 0o644)
+    return ""

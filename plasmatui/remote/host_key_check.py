@@ -1,0 +1,206 @@
+"""Decides whether a host key is trusted, and explains a refusal to the user."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from typing import Any, Final
+
+import asyncssh
+
+from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
+from plasmatui.remote.connection_errors import ConnectError, Why
+from plasmatui.remote.console_fingerprints import Fingerprint
+from plasmatui.remote.host_key_policy import AcceptNew, Pinned, Strict, Trust
+from plasmatui.remote.host_key_settings import Presented, forbidden
+from plasmatui.remote.target import Role, Target
+from plasmatui.text import clean_line
+
+_PLAIN: Final = (
+    ("ssh-ed25519", "ssh-ed25519"),
+    ("ecdsa-sha2-nistp256", "ecdsa-sha2-nistp256"),
+    ("ecdsa-sha2-nistp384", "ecdsa-sha2-nistp384"),
+    ("ecdsa-sha2-nistp521", "ecdsa-sha2-nistp521"),
+    ("rsa-sha2-512", "ssh-rsa"),
+    ("rsa-sha2-256", "ssh-rsa"),
+)
+"""Signature algorithms with their key types (RFC 8709, 5656, 8332), best first."""
+
+_CHECK: Final = "validate_server_host_key"
+
+_OLD: Final = ("ssh-rsa",)
+"""Offered only if `HostKeyAlgorithms` names it."""
+
+_ALLOW: Final = "`ssh: {host_keys: accept-new}` in the inventory must allow a login without that check"
+_NOTHING_ELSE: Final = ((),) * 6
+
+
+def is_about_host_key(error: Exception) -> bool:
+    """Whether a connection failed because of the server's host key."""
+    return isinstance(error, asyncssh.HostKeyNotVerifiable) or (
+        isinstance(error, asyncssh.KeyExchangeFailed) and "host key" in str(error)
+    )
+
+
+def algorithms(known: Collection[str]) -> list[str]:
+    """Return the signature algorithms to offer: those of the given key types first, then all others. Otherwise a
+    server that has only keys of other types would close the connection without saying why."""
+    return [name for name, _ in sorted(_PLAIN, key=lambda pair: pair[1] not in known)]
+
+
+class Judge(asyncssh.SSHClient):
+    """Checks the host key of one connection.
+
+    Attributes:
+        known: for asyncssh's `known_hosts`: trusted keys, then authorities, revoked keys and certificates.
+        algorithms: signature algorithms to offer.
+        name: the host's name in known_hosts, which its certificate must have.
+        keys_of_ip: those that are known for its address, if ssh would compare them (`CheckHostIP`).
+        in_installer: the machine is known to run an installer in place of the system that is wanted.
+        on_lost: called when the connection has ended.
+        timed_out: it has ended because the host stopped answering keepalives.
+    """
+
+    def __init__(
+        self, target: Target, trust: Trust, keys: Sequence[asyncssh.SSHKey], others: Sequence[Any] = _NOTHING_ELSE
+    ) -> None:
+        self.known = (keys, *others)
+        self.name = target.address
+        self.keys_of_ip: Sequence[asyncssh.SSHKey] = ()
+        self.on_lost: Callable[[], None] = lambda: None
+        self.timed_out = False
+        self.in_installer = False
+        self._target = target
+        self._trust = trust
+        self._offered: asyncssh.SSHKey | None = None
+        self._forbidden = self._bad_certificate = ""
+        self._accepted: asyncssh.SSHKey | None = None
+        pinned = {pin.algorithm for pin in trust.fingerprints} if isinstance(trust, Pinned) else set()
+        plain = algorithms(pinned | {key.get_algorithm() for key in keys})
+        allowed = target.settings.rules.algorithms
+        plain += [name for name in _OLD if name in allowed]
+        signed = [f"{name}-cert-v01@openssh.com" for name in plain] if others[0] else []
+        self.algorithms = [name for name in (*signed, *plain) if not allowed or name in allowed]
+
+    def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
+        """Get between asyncssh and its check, because its callbacks show no certificate. That method is no promise of
+        asyncssh's: 2.25 added an argument, and `accepted` does without it."""
+        check = getattr(conn, _CHECK, None)
+
+        def validate(blob: bytes, *more: object, **named: object) -> asyncssh.SSHKey:
+            assert check is not None
+            return self._validate(blob, lambda: check(blob, *more, **named))
+
+        setattr(conn, _CHECK, validate)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        # asyncssh has one exception for this and for a closed socket.
+        self.timed_out = isinstance(exc, asyncssh.ConnectionLost) and "keepalive" in exc.reason
+        self.on_lost()
+
+    def accepted(self, conn: asyncssh.SSHClientConnection) -> asyncssh.SSHKey:
+        """Return the host key after a login. Raises `ConnectError` if it is forbidden."""
+        if self._accepted is not None:
+            return self._accepted
+        key, rules = conn.get_server_host_key(), self._target.settings.rules
+        assert key is not None
+        self._offered, self._forbidden = key, forbidden(Presented(key.public_data), rules)
+        if rules.revoked and key not in self.known[0] and self.known[1]:
+            self._forbidden = "has a certificate that this version of asyncssh does not let us check (RevokedHostKeys)"
+        if self._forbidden:
+            raise self.refusal()
+        return key
+
+    @property
+    def may_lack_algorithm(self) -> bool:
+        """Whether the server has shown no key, while the settings forbid some usual types."""
+        return self._offered is None and not set(self.algorithms) >= set(algorithms(()))
+
+    def _validate(self, blob: bytes, check: Callable[[], object]) -> asyncssh.SSHKey:
+        try:
+            presented = Presented(blob)
+        except ValueError as error:
+            raise asyncssh.HostKeyNotVerifiable(str(error)) from None
+        key, rules = presented.key, self._target.settings.rules
+        self._offered, self._forbidden = key, forbidden(presented, rules)
+        if key in self.known[2] or presented.authority in self.known[2]:
+            self._forbidden = "is revoked in known_hosts. Give the machine a new key"
+        rivals = [each for each in self.keys_of_ip if each.algorithm == key.algorithm]
+        if rivals and key not in rivals and presented.authority is None:
+            self._forbidden = (
+                "is not the one that is known for its IP address (CheckHostIP). Remove the wrong line from known_hosts"
+            )
+        if self._forbidden:
+            raise asyncssh.HostKeyNotVerifiable(self._forbidden)
+        try:
+            check()
+            if presented.authority is not None and rules.signatures and presented.signature not in rules.signatures:
+                raise asyncssh.HostKeyNotVerifiable("its signature is of a kind that CASignatureAlgorithms forbids")
+        except asyncssh.HostKeyNotVerifiable as error:
+            self._bad_certificate = error.reason if presented.authority is not None else ""
+            if presented.authority is None or key not in self.known[0]:  # as ssh, accept a known key in any certificate
+                raise
+        self._accepted = key
+        return key
+
+    def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
+        """Check a key that is not among the known ones. Called by asyncssh."""
+        self._offered = key
+        if isinstance(self._trust, Pinned):
+            return key.get_fingerprint() in {pin.sha256 for pin in self._trust.fingerprints}
+        return isinstance(self._trust, AcceptNew) and not self.known[0]
+
+    def refusal(self) -> ConnectError:
+        """Return why the key is not trusted, and how to verify it."""
+        where = f"ssh to {self._target}: its host key {_shown(self._offered)}"
+        if self._forbidden:
+            return ConnectError("ssh-refused", f"{where}{self._forbidden}", Why.UNKNOWN_KEY, lasting=True)
+        if self.in_installer and self.known[0]:
+            node = self._target.node
+            message = f"{node} is running the installer, not its own system. `plasmatui ssh {node}` opens a shell there"
+            return ConnectError("ssh-hostkey-changed", message, Why.HOST_KEY, lasting=True)
+        if self._bad_certificate and not self.known[0]:
+            message = f"{where}has a certificate that is not valid: {clean_line(self._bad_certificate, 200)}"
+            return ConnectError("ssh-hostkey-changed", message, Why.HOST_KEY, lasting=True)
+        rules = self._target.settings.rules
+        if self.may_lack_algorithm:
+            message = f"{where}is of no type that HostKeyAlgorithms allows"
+            return ConnectError("ssh-refused", message, Why.UNKNOWN_KEY, lasting=True)
+        if isinstance(self._trust, Strict) and not any(self.known[:2]):
+            ignored = f" (plasmatui does not honour {' or '.join(rules.not_honoured)})" if rules.not_honoured else ""
+            message = f"{where}is unknown{ignored}; {self._make_known()}"
+            return ConnectError("ssh-refused", message, Why.UNKNOWN_KEY, lasting=True)
+        return ConnectError("ssh-hostkey-changed", f"{where}{self._changed()}", Why.HOST_KEY, lasting=True)
+
+    def _changed(self) -> str:
+        another = "another system answers at its address, or the connection is intercepted. Look at its console"
+        if isinstance(self._trust, Pinned):
+            return f"is not one that its console showed in this boot: {another}"
+        if isinstance(self._trust, AcceptNew):
+            return f"has changed since the last login to this installer: the node was booted again, {another}"
+        if self._target.role is Role.INSTALLER:
+            return (
+                "is not the known one. An installer has a new key at every boot, so it must print the fingerprint on "
+                f"the serial console, or {_ALLOW}"
+            )
+        return (
+            "is not the known one. Either the node was reinstalled, or the connection is intercepted. Compare the "
+            "fingerprint on its console, then run: ssh-keygen -R "
+            f"'{self._target.settings.alias or self._target.place}'"
+        )
+
+    def _make_known(self) -> str:
+        target = self._target
+        if target.role is Role.INSTALLER:
+            return f"its image must print the fingerprint on the serial console, or {_ALLOW}"
+        port = "" if target.port == DEFAULT_SSH_PORT else f"-p {target.port} "
+        host = target.name or target.address
+        return f"compare its fingerprint with the console once, with: ssh {port}{target.user}@{host}"
+
+
+def _shown(key: asyncssh.SSHKey | None) -> str:
+    if key is None:
+        return ""
+    try:
+        return f"{Fingerprint(key.get_fingerprint(), key.get_algorithm())} "
+    except ValueError:
+        return ""

@@ -1,0 +1,33 @@
+"""Host-key policies for SSH connections."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from plasmatui.remote.console_fingerprints import Fingerprint
+
+
+@dataclass(frozen=True)
+class Strict:
+    """Accept only known keys: those in the known_hosts files of system and user, and in the engine's own file."""
+
+
+@dataclass(frozen=True)
+class Pinned:
+    """Accept only keys with these fingerprints, which an installer printed on its serial console in this boot."""
+
+    fingerprints: frozenset[Fingerprint]
+
+
+@dataclass(frozen=True)
+class AcceptNew:
+    """Accept the first key, and then only that one. For installers, and only if the inventory allows it.
+
+    Attributes:
+        boot: identifies this boot, for example by the id of its operation. Another boot may have another key.
+    """
+
+    boot: str
+
+
+Trust = Strict | Pinned | AcceptNew

@@ -1,0 +1,178 @@
+"""A plan in a few lines: one sentence, and then only what is unusual. Dialogs and `--plan` begin with these lines.
+What destroys data is always among them. `decision` words each fact, for these lines and for the details."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.consequences import LossKind, Reboot
+from plasmatui.model.operation import (
+    BootDeviceOrder,
+    BootOrder,
+    NodePlan,
+    Order,
+    Plan,
+    PowerOrder,
+    RebootOrder,
+    RecoverOrder,
+    RollbackOrder,
+)
+from plasmatui.model.order import traits_of
+from plasmatui.model.orders import ORDERS
+from plasmatui.model.orders.own import OwnOrder
+from plasmatui.model.progress import buildable, estimate_of_plan
+from plasmatui.model.system import flake_of
+from plasmatui.model.words import PowerAction, without_node
+from plasmatui.report import plan_details
+from plasmatui.report.glyphs import Glyphs
+from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.operation import order_words
+from plasmatui.report.plan_details import Row
+
+_POWER_VERBS = {
+    PowerAction.ON: "Power on",
+    PowerAction.OFF: "Power off",
+    PowerAction.SOFT: "Shut down",
+    PowerAction.CYCLE: "Power-cycle",
+    PowerAction.RESET: "Reset",
+}
+_NAMES = 60
+"""Characters of a node set from which on the sentence only counts its nodes."""
+
+
+def brief_lines(
+    glyph: Glyphs,
+    plan: Plan,
+    *,
+    every_disk: bool = False,
+    every_reason: bool = False,
+    node_notes: bool = True,
+    whole: bool = False,
+) -> list[TextLine]:
+    """Return the lines. Their number does not grow with that of the nodes, unless `every_disk` is named, or
+    `every_reason` for which a node is left out. Without `node_notes`, the caller offers these elsewhere.
+    `whole`: the other lines leave out no node and no part of a sentence."""
+    taking = [node for node in plan.nodes if not node.skipped]
+    flake = flake_of(plan.order)
+    rows: list[Row] = [
+        *([_sentence(plan, taking)] if taking else []),
+        *plan_details.refused_rows(glyph, plan),
+        *_after(
+            "Erases ", plan_details.disk_rows(taking, alone=len(plan.nodes) == 1, whole=every_disk), "bold role-error"
+        ),
+        *plan_details.layout_rows(taking),
+        *plan_details.danger_rows(plan, taking),
+        *_after("Loses ", plan_details.loss_rows(taking, without=LossKind.VOTE), "role-warning"),
+        *plan_details.interrupted_rows(glyph, taking),
+        *_effects(glyph, plan, buildable(taking), whole=whole),
+        *plan_details.way_back_rows(buildable(taking), whole=whole),
+        *_quorum(glyph, plan, taking),
+        *_after("Skipped: ", plan_details.left_out_rows(plan, whole=every_reason), "role-warning"),
+        *(warning_rows(plan, whole=whole) if node_notes else _plan_notes(plan)),
+    ]
+    unusual = {
+        "This will edit the inventory file.": any(node.diff for node in taking),
+        f"You have locked it yourself: {plan.own_locks}": plan.own_locks,
+        f"The flake has uncommitted changes: {flake}": flake is not None and flake.dirty,
+    }
+    rows += [[(text, "role-warning")] for text, applies in unusual.items() if applies]
+    return [text_line(*row, hang=2) for row in rows]
+
+
+def warning_rows(plan: Plan, *, whole: bool = False) -> list[Row]:
+    taking = [node for node in plan.nodes if not node.skipped]
+    notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
+    rows_of = plan_details.each_once if whole else plan_details.by_kind
+    return [*rows_of(notes, "role-warning", len(taking)), *_plan_notes(plan)]
+
+
+def _plan_notes(plan: Plan) -> list[Row]:
+    return [[(note, "role-warning")] for note in plan.notes if note not in plan.routine]
+
+
+def _after(words: str, rows: list[Row], style: str) -> list[Row]:
+    return [[(words, style), *row] for row in rows]
+
+
+def _sentence(plan: Plan, taking: list[NodePlan]) -> Row:
+    names = fold(node.node for node in taking)
+    if taking[1:]:
+        names = f"{len(taking)} nodes" + (f" ({names})" if len(names) < _NAMES or plan.confirm >= 3 else "")
+    turns, time = (
+        f", {plan_details.turns(plan, taking)}" if taking[1:] else "",
+        plan_details.duration(estimate_of_plan(plan)),
+    )
+    times = " ".join(filter(None, (time and f" {time}.", plan_details.larger_batch(plan))))
+    return [(f"{_what(plan, taking, names)}{turns}.", "bold"), (times, "")]
+
+
+def _what(plan: Plan, taking: list[NodePlan], names: str) -> str:
+    order = plan.order
+    if isinstance(order, PowerOrder):
+        return f"{_POWER_VERBS[order.action]} {names}"
+    if isinstance(order, BootOrder):
+        return f"Boot {names} {'from the disk' if order.disk else 'into the installer'}"
+    if isinstance(order, RollbackOrder):
+        return f"Roll back {names}{_generations(order, taking)}{' at the next boot' * order.next_boot}"
+    if isinstance(order, BootDeviceOrder):
+        return f"Set the boot device to {order.boot.device} on {names}"
+    if _is_only_if_needed(order):
+        return f"Reboot {names} if needed"
+    if isinstance(order, RecoverOrder) and not order.reboots:
+        return f"Start the units that are not running on {names}"
+    if isinstance(order, OwnOrder):
+        return f"Run {order.name} on {names}"
+    if sentence := ORDERS[type(order)].sentence:
+        return sentence.format(names)
+    words = order_words(order)
+    return f"{words[0].upper()}{words[1:]} {names}"
+
+
+def _is_only_if_needed(order: Order) -> bool:
+    return isinstance(order, RebootOrder) and order.if_needed
+
+
+def _generations(order: RollbackOrder, taking: list[NodePlan]) -> str:
+    present = {node.consequences.generation for node in taking}
+    targets = {each.generation for each in order.targets if any(node.node == each.node for node in taking)}
+    if len(targets) != 1 or 0 in targets:
+        return " to the earlier system" + "s" * (len(taking) > 1)
+    start = f" from generation {min(present)}" if len(present) == 1 and 0 not in present else ""
+    return f"{start} to {'' if start else 'generation '}{min(targets)}"
+
+
+def _effects(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, whole: bool) -> list[Row]:
+    """Return whether the nodes reboot and what moves, in one line if all nodes are alike."""
+    if isinstance(plan.order, RecoverOrder):
+        taking = [_rebooted_if_needed(node) for node in taking]
+    obvious = traits_of(plan.order).implies_boot and not any(node.consequences.boot_changes for node in taking)
+    rows = (
+        [] if obvious and not _is_only_if_needed(plan.order) else plan_details.reboot_rows(glyph, taking, whole=whole)
+    )
+    if text := plan_details.moves(taking, whole=whole):
+        return [[*rows[0], (f" {text}", "")]] if len(rows) == 1 else [*rows, [(text, "")]]
+    return rows
+
+
+def _rebooted_if_needed(node: NodePlan) -> NodePlan:
+    """The plan of `recover` lists all its repairs, but the operation stops at the first that helps."""
+    if node.consequences.reboots is not Reboot.YES:
+        return node
+    return replace(node, consequences=replace(node.consequences, reboots=Reboot.UNKNOWN))
+
+
+def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
+    """Say that quorum is safe only if a voter is concerned, and nothing is refused."""
+    if not plan_details.has_voter(taking) or plan.refused or plan.verdict.refused:
+        return []
+    leaders = [node.node for node in taking if node.node in getattr(plan.order, "leaders", ())]
+    if not leaders:
+        last = ""
+    elif not taking[1:]:
+        last = f" {leaders[0]} is the leader, so another node will lead."
+    else:
+        last = (
+            f" The leader, {leaders[0]}, goes last." if not leaders[1:] else f" The leaders, {fold(leaders)}, go last."
+        )
+    return [[plan_details.safe(glyph), (last, "")]]

@@ -1,0 +1,86 @@
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.model.parts import Part, PartKind
+from plasmatui.model.words import Health
+from plasmatui.operations.health_gate.known_faults import faulty_units
+from plasmatui.operations.health_gate.verdict import Faults, Problem, Sample, ailments, baseline, problems
+from plasmatui.remote.units import Unit, Units
+
+OK, DOWN, SILENT, UNTRUSTED, UNASKED = (
+    SimpleNamespace(status=status, finding=finding, askable=askable, message="")
+    for status, finding, askable in (
+        (Health.OK, "", True),
+        (Health.FAILED, "service-unhealthy", True),
+        (Health.UNKNOWN, "service-silent", True),
+        (Health.UNKNOWN, "certificate-untrusted", True),
+        (Health.UNKNOWN, "", False),
+    )
+)
+
+
+def sample(health, unit):
+    loaded = {"app.service": Unit(unit)} if unit else {}
+    return Sample("n1", {"app": "app.service"}, {"app": health}, (), Units(loaded=loaded))
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "passes"),
+    [
+        ([(OK, "active")], (OK, "active"), True),
+        ([(OK, "active")], (DOWN, "active"), False),
+        ([(OK, "active"), (SILENT, "active")], (SILENT, "active"), False),
+        ([(SILENT, "inactive")], (SILENT, "inactive"), False),
+        ([(SILENT, "inactive")], (DOWN, "active"), False),
+        ([(SILENT, "inactive")], (OK, "active"), True),
+        ([(UNTRUSTED, "active")], (UNTRUSTED, "active"), True),
+        ([(UNTRUSTED, "active")], (SILENT, "inactive"), False),
+        ([(UNASKED, "active")], (UNASKED, "activating"), False),
+        ([(UNASKED, "")], (UNASKED, ""), True),
+        ([(SILENT, "")], (DOWN, "active"), False),
+    ],
+)
+def test_services_of_the_profile_are_required(before, after, passes):
+    assert (not problems(sample(*after), baseline([sample(*each) for each in before]))) is passes
+
+
+@pytest.mark.parametrize(("unit", "words"), [("failed", "app is not running"), ("active", "app does not answer")])
+def test_a_silent_service_is_named_with_what_it_does(unit, words):
+    [problem] = problems(sample(SILENT, unit), baseline([sample(OK, "active")]))
+    assert problem.text.startswith(words)
+
+
+@pytest.mark.parametrize(
+    ("now", "unhealthy"),
+    [((OK, "active"), False), ((UNTRUSTED, "active"), False), ((DOWN, "active"), True), ((UNASKED, "failed"), True)],
+)
+def test_only_a_service_that_does_not_work_makes_a_node_unhealthy(now, unhealthy):
+    assert bool(ailments(sample(*now))) is unhealthy
+
+
+APP, DISK, SILENCE = Problem("a", "", "app"), Problem("b", "", part="storage /data"), Problem("ssh-timeout", "")
+
+
+@pytest.mark.parametrize(
+    ("of_new", "of_old", "is_same"),
+    [
+        ([APP], [APP, DISK], True),
+        ([DISK], [DISK], True),
+        ([APP, DISK], [APP], False),
+        ([APP, DISK], [DISK], False),
+        ([APP, SILENCE], [APP, SILENCE], False),
+        ([], [APP], False),
+    ],
+)
+def test_the_old_system_must_be_seen_to_have_each_fault_of_the_new_one(of_new, of_old, is_same):
+    assert Faults.of(of_new).are_all_in(Faults.of(of_old)) is is_same
+
+
+def test_the_baseline_excuses_a_unit_that_monitoring_knows_unless_it_was_repaired():
+    parts = tuple(Part(name, PartKind.UNIT) for name in ("loop", "repaired", "timer"))
+    site = SimpleNamespace(state=lambda _: SimpleNamespace(findings=[SimpleNamespace(subjects=parts)]))
+    restarted = Unit("active", restarts=9)
+    loaded = {"loop": restarted, "other": restarted, "repaired": Unit("active"), "timer": Unit("activating")}
+    before = baseline([sample(OK, "active")], faulty_units("n1", site, Units(loaded=loaded)))
+    assert list(filter(before.excuses, loaded)) == ["loop", "timer"]

@@ -1,0 +1,186 @@
+"""A data disk without a signature is formatted only if it is blank, or a person says so. Files stand for the disks."""
+
+import json
+import subprocess
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from plasmatui.model.command import Completed
+from plasmatui.model.node import Node
+from plasmatui.model.operation import NodePlan
+from plasmatui.model.system import Disk as Confirmed
+from plasmatui.nix.disks.blank import Occupancy, occupancy_of
+from plasmatui.nix.disks.disks import LSBLK_ARGV, Device, Disk
+from plasmatui.nix.disks.kept_disks import to_format
+from plasmatui.nix.disks.layout import Layout, Part
+from plasmatui.operations.install import disk_changes, disks, prerequisites
+from plasmatui.operations.runner.errors import NodeLeftError
+
+SIZE = 10**10
+XFS = {"type": "filesystem", "format": "xfs"}
+
+
+class Machine:
+    """An installer with the system disk sda and the data disk sdb, which have no serial numbers. cmp is real."""
+
+    def __init__(self, folder, monkeypatch):
+        self.folder, self.questions, self.answer, self.content = folder, [], "stop", XFS
+        self.sda, self.sdb = self.device("sda"), self.device("sdb")
+        monkeypatch.setattr(disks, "installer", lambda _: self)
+        monkeypatch.setattr(prerequisites, "installer_host", lambda *_: self)
+
+    def device(self, name, **more):
+        with (self.folder / name).open("wb") as file:
+            file.truncate(SIZE)
+        return {"name": name, "path": str(self.folder / name), "type": "disk", "size": SIZE, "model": "Virtual"} | more
+
+    def write(self, name, offset):
+        with (self.folder / name).open("r+b") as file:
+            file.seek(offset)
+            file.write(b"\x01")
+
+    async def run(self, argv, **_):
+        if argv == LSBLK_ARGV:
+            return Completed(0, json.dumps({"blockdevices": [self.sda, self.sdb]}).encode())
+        return Completed(subprocess.call(argv) if argv[0] == "cmp" else 127)  # noqa: ASYNC221
+
+    async def ask(self, question, *_, **__):
+        self.questions.append(question)
+        return self.answer
+
+    @property
+    def layout(self):
+        data = {"device": self.sdb["path"], "destroy": False, "content": self.content}
+        return msgspec.convert({"disk": {"main": {"device": self.sda["path"]}, "data": data}}, Layout)
+
+    async def check(self, confirmed_uuids=(), also_named=()):
+        path = self.sda["path"]
+        site = SimpleNamespace(inventory=lambda: SimpleNamespace(nodes={"n1": Node("n1", disks=(path, *also_named))}))
+        work = SimpleNamespace(node="n1", site=site, log=print, ask=self.ask)
+        confirmed = Confirmed(path, path, "Virtual", SIZE, uuids=confirmed_uuids)
+        return await disks.check_disks(work, self.layout, (confirmed,), wiped=False)
+
+    async def plan(self, running=prerequisites.Running.INSTALLER):
+        return await prerequisites._with_data_disks(NodePlan("n1"), self.layout, None, running)
+
+
+@pytest.fixture
+def machine(tmp_path, monkeypatch):
+    return Machine(tmp_path, monkeypatch)
+
+
+async def test_blank_data_disk_is_named_in_the_plan_and_needs_no_answer(machine):
+    plan = await machine.plan()
+    assert plan.notes == (f"the blank data disk {machine.sdb['path']} (Virtual 10 GB) will be formatted",)
+    await machine.check()
+    assert (plan.asks, machine.questions) == ("", [])
+
+
+@pytest.mark.parametrize("offset", [0, 512, 4096, 16 << 20, SIZE - 1])
+async def test_data_without_a_signature_stops_the_installation(machine, offset):
+    machine.write("sdb", offset)
+    plan = await machine.plan()
+    assert "not known to be blank" in plan.asks
+    assert not any("will be kept" in note for note in plan.notes)
+    with pytest.raises(NodeLeftError, match=r"nothing was wiped.*blkdiscard"):
+        await machine.check()
+    machine.answer = "format"
+    await machine.check()
+
+
+async def test_data_that_arrives_on_a_disk_after_its_check_stops_the_wipe(machine, monkeypatch):
+    monkeypatch.setattr(disk_changes, "installer", lambda _: machine)
+    work = SimpleNamespace(node="n1", history=SimpleNamespace(was_begun=lambda _: False))
+    blank = await disk_changes.read_layout_disks(work, machine.layout)
+    machine.write("sdb", 4096)
+    assert (await disk_changes.why_disks_differ(work, machine.layout, blank)).endswith("/sdb")
+    confirmed = await disk_changes.read_layout_disks(work, machine.layout)
+    assert await disk_changes.why_disks_differ(work, machine.layout, confirmed) == ""
+    machine.sda |= {"uuid": "restored", "fstype": "xfs"}
+    assert (await disk_changes.why_disks_differ(work, machine.layout, confirmed)).endswith("/sda")
+
+
+async def test_wipe_is_repeated_only_on_the_same_disks_whatever_it_has_written(machine, monkeypatch):
+    monkeypatch.setattr(disk_changes, "installer", lambda _: machine)
+    work = SimpleNamespace(node="n1", history=SimpleNamespace(was_begun=lambda step: step == "disko"))
+    checked = await disk_changes.read_layout_disks(work, machine.layout)
+    machine.write("sdb", 4096)
+    machine.sda |= {"uuid": "new", "fstype": "xfs"}
+    assert await disk_changes.why_disks_differ(work, machine.layout, checked) == ""
+    machine.sda |= {"serial": "swapped"}
+    assert (await disk_changes.why_disks_differ(work, machine.layout, checked)).startswith("the wipe was not repeated")
+
+
+async def test_data_disk_is_not_wiped_although_the_inventory_lists_it_among_the_disks(machine):
+    assert [disk.name for disk in await machine.check(also_named=(machine.sdb["path"],))] == ["sda"]
+
+
+async def test_disk_without_a_twin_needs_no_comparison_of_contents(machine):
+    machine.sdb["model"] = "Another"
+    await machine.check(("formatted since",))
+    assert machine.questions == []
+
+
+async def test_unreadable_data_disk_is_not_blank(machine):
+    (machine.folder / "sdb").unlink()
+    with pytest.raises(NodeLeftError):
+        await machine.check()
+
+
+async def test_partition_without_a_signature_is_checked_too(machine):
+    machine.content = {"type": "gpt", "partitions": {"boot": {}, "srv": {"content": XFS}}}
+    parts = [
+        machine.device(f"sdb{n}", type="part", partlabel=f"disk-data-{key}") for n, key in enumerate(("boot", "srv"), 1)
+    ]
+    machine.sdb |= {"pttype": "gpt", "children": parts}
+    machine.write("sdb1", 0)
+    await machine.check()
+    machine.write("sdb2", 4096)
+    with pytest.raises(NodeLeftError, match="sdb2"):
+        await machine.check()
+
+
+async def test_plan_for_a_machine_that_is_off_says_that_a_blank_disk_is_formatted(machine):
+    assert "Blank ones will be formatted" in (await machine.plan(None)).notes[0]
+
+
+@pytest.mark.parametrize(
+    ("confirmed", "sda", "sdb", "has_data", "asks"),
+    [
+        (("root",), "root", "data", True, False),
+        (("root",), "data", "root", True, True),
+        ((), None, "data", False, False),
+        ((), "data", None, True, True),
+        ((), None, None, True, True),
+        (("clone",), "clone", "clone", True, True),
+        (None, "root", "data", True, True),
+    ],
+)
+async def test_disks_without_serial_numbers_are_told_apart_by_content(machine, confirmed, sda, sdb, has_data, asks):
+    for disk, uuid in ((machine.sda, sda), (machine.sdb, sdb)):
+        disk.update({"uuid": uuid, "fstype": "xfs"} if uuid else {})
+    if has_data:
+        machine.write("sda", 0)
+    machine.answer = "wipe"
+    await machine.check(confirmed)
+    assert bool(machine.questions) == asks
+
+
+def test_only_partitions_that_get_a_file_system_and_have_none_are_formatted():
+    partitions = {"new": {"content": XFS}, "used": {"content": XFS}, "raw": {}}
+    layout = msgspec.convert({"content": {"type": "gpt", "partitions": partitions}}, Part)
+    parts = (("disk-data-new", ""), ("disk-data-used", "xfs"), ("disk-data-raw", ""))
+    devices = tuple(Device(label, SIZE, bool(signature), label) for label, signature in parts)
+    assert to_format("data", layout, Disk("sdb", "sdb", table="gpt", parts=parts, partitions=devices)) == [devices[0]]
+    assert to_format("data", Part(), Disk("sdb", "sdb")) == []
+
+
+@pytest.mark.parametrize(("size", "expected"), [(4096, Occupancy.BLANK), (0, Occupancy.UNKNOWN)])
+async def test_small_device_is_read_whole_and_one_without_a_size_is_not_blank(machine, tmp_path, size, expected):
+    async def succeeds(argv):
+        return (await machine.run(argv)).status == 0
+
+    (tmp_path / "small").write_bytes(bytes(size))
+    assert await occupancy_of(Device(str(tmp_path / "small"), size, False), succeeds) is expected

@@ -1,0 +1,51 @@
+"""The disks that a plan names from a node's installer."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from plasmatui.model.command import Completed
+from plasmatui.model.node import Node
+from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.disks.disks import Disk
+from plasmatui.nix.disks.layout import Layout
+from plasmatui.operations.install import disks
+from plasmatui.operations.install.prerequisites import check_login
+from plasmatui.operations.runner.errors import NodeFailedError
+
+SAMSUNG = "/dev/disk/by-id/nvme-SAMSUNG_MZ_S1"
+LINKS = ("/dev/disk/by-id/nvme-eui.002538", SAMSUNG, "/dev/disk/by-path/pci-1")
+THERE = (Disk("nvme0n1", "/dev/nvme0n1", LINKS, size=10**12),)
+
+
+class BareInstaller:
+    """An installer that has no smartctl."""
+
+    async def run(self, *_: Any, **__: Any) -> Completed:
+        return Completed(127)
+
+
+@pytest.mark.parametrize(("named", "better"), [("/dev/nvme0n1", SAMSUNG), (SAMSUNG, "")])
+async def test_a_name_that_may_change_has_a_better_one(
+    monkeypatch: pytest.MonkeyPatch, named: str, better: str
+) -> None:
+    async def said(*_: Any) -> Any:
+        return THERE
+
+    monkeypatch.setattr(disks, "installer_host", lambda *_: BareInstaller())
+    monkeypatch.setattr(disks, "_check_installer", said)
+    monkeypatch.setattr(disks, "read_disks", said)
+    inventory = SimpleNamespace(nodes={"n1": Node("n1", disks=(named,))})
+    found, notes = await disks.installer_disks("n1", SimpleNamespace(inventory=lambda: inventory))  # type: ignore[arg-type]
+    assert [disk.name for disk in found] == [named]
+    assert found[0].health.summary == "unknown (smartctl is not installed)"
+    assert [f"replace {named} with {better}" in note for note in notes] == [True] * bool(better)
+
+
+async def test_layout_that_asks_for_a_passphrase_is_refused() -> None:
+    configuration = Configuration(Layout(), script="zpool create -O keylocation=prompt rpool /dev/sda")
+    with pytest.raises(NodeFailedError, match="nobody can type one"):
+        await check_login("n1", None, configuration, boots=False)

@@ -1,0 +1,64 @@
+"""What the trial of a network concludes from the installer's answers. tests/lab has the script itself."""
+
+import pytest
+
+from plasmatui.model.command import CommandError, Completed
+from plasmatui.nix.reachability import Access
+from plasmatui.operations.install.network_trial import Outcome, Trial
+from plasmatui.operations.runner.errors import NodeFailedError, NodeLeftError
+
+pytestmark = pytest.mark.simulated_time
+
+
+class Installer:
+    """It answers the logins with these states, and then repeats the last one. "-" is a login that fails."""
+
+    node = "web1"
+
+    def __init__(self, states):
+        self.states = states.split()
+
+    async def drop(self):
+        pass
+
+    async def run(self, argv, **_):
+        if argv[3] != "state":
+            return Completed(0)
+        state = self.states.pop(0) if len(self.states) > 1 else self.states[0]
+        if state == "-":
+            raise CommandError("ssh-timeout", "no answer")
+        return Completed(0, state.encode())
+
+
+@pytest.mark.parametrize(
+    ("states", "result"),
+    [
+        ("none applying trying trying trying - restored", Outcome()),
+        (f"none {'- ' * 120} trying trying restored", Outcome()),
+        ("trying - restored - trying trying restored", Outcome()),
+        ("none applying - aborted", Outcome("systemd-networkd did not start with its files", is_aborted=True)),
+    ],
+    ids=["proven", "slow-lease", "after-an-earlier-trial", "networkd-does-not-start"],
+)
+async def test_trial_ends_without_an_error(states, result):
+    assert await Trial(Installer(states), print).run(Access()) == result
+
+
+@pytest.mark.parametrize(
+    ("states", "message"),
+    [
+        ("none applying - restoring restored", "No login got through"),
+        ("none trying - - restored", "No login got through"),
+        ("none trying trying - none", "restarted"),
+        ("none trying trying -", "does not answer after the trial"),
+    ],
+)
+async def test_nothing_but_two_logins_and_the_installers_return_allows_the_wipe(states, message):
+    with pytest.raises(NodeFailedError, match=message):
+        await Trial(Installer(states), print).run(Access())
+
+
+async def test_cancel_leaves_the_network_to_the_timer():
+    trial = Trial(Installer("none -"), lambda _: trial.cancel())
+    with pytest.raises(NodeLeftError, match="timer restores"):
+        await trial.run(Access())

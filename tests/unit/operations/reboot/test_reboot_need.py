@@ -1,0 +1,107 @@
+"""Whether a node needs a reboot, from what its programs print, and who may run a command before one."""
+
+import itertools
+import subprocess
+
+import pytest
+
+from plasmatui.model.access import role_of_order
+from plasmatui.model.command import Completed
+from plasmatui.model.consequences import Reboot
+from plasmatui.model.facts import SystemFacts, SystemKind
+from plasmatui.model.operation import RebootOrder
+from plasmatui.model.order import command_line
+from plasmatui.model.words import Role
+from plasmatui.operations.reboot.reboot_need import reboot_need
+
+YES, NO = Completed(0), Completed(2)
+OTHER = SystemFacts(0.0, SystemKind.OTHER, "Linux", "")
+ABSENT = Completed(127)
+BEFORE, BOOT, AFTER = 100, 200, 300
+
+
+def kernels(running, *others, built=BEFORE, installed=AFTER, initrd="initrd.img"):
+    """Return what `kernels.ARGV` prints. The times are those of the other kernels."""
+    files = {f"vmlinuz-{running}": f"{BEFORE} {BEFORE}"}
+    files |= {f"{name}-{each}": f"{built} {installed}" for each in others for name in ("vmlinuz", initrd)}
+    listed = "".join(f"{times} /boot/{name}\n" for name, times in files.items())
+    return f"{running}\nbtime 50\n{BOOT} {BOOT} /proc/1\n{listed}"
+
+
+OLD, NEW = "6.1.0-9-amd64", "6.1.0-10-amd64"
+
+
+def answer(facts=OTHER, *, sentinel=NO, needs_restarting=ABSENT, debian=NO, dnf=ABSENT, zypper=ABSENT, boot=OLD):
+    return reboot_need(facts, (sentinel, debian, Completed(0, boot.encode()), needs_restarting, dnf, zypper)).answer
+
+
+@pytest.mark.parametrize(
+    ("boot", "expected"),
+    [
+        (kernels(OLD), Reboot.NO),
+        (kernels(OLD, NEW), Reboot.YES),
+        (kernels(NEW, OLD), Reboot.NO),
+        (kernels(OLD, NEW, installed=BEFORE), Reboot.UNKNOWN),
+        (kernels(OLD, NEW, initrd="config"), Reboot.UNKNOWN),
+        (kernels(OLD, OLD), Reboot.NO),
+        (kernels(OLD, OLD, built=AFTER), Reboot.YES),
+        (kernels(OLD, "6.1.0-10-rt-amd64", "0-rescue-4711", "linux"), Reboot.NO),
+        (kernels(OLD, "6.12.38+deb12-amd64"), Reboot.YES),
+        (kernels("6.1.0-9-686", "6.1.0-10-686"), Reboot.YES),
+        (kernels("6.12.74+deb13-cloud-amd64", "6.12.74+deb13+1-cloud-amd64"), Reboot.YES),
+        (kernels("6.8.12-4-pve", "6.8.12-10-pve"), Reboot.YES),
+        (kernels("6.12.62+rpt-rpi-v8", "6.12.62+rpt-rpi-2712"), Reboot.NO),
+        (kernels("6.12.47+rpt-rpi-v8", "6.12.62+rpt-rpi-v8", "6.12.62+rpt-rpi-2712"), Reboot.YES),
+        (kernels("6.1.0-rpi7-rpi-v8", "6.6.20+rpt-rpi-v8"), Reboot.YES),
+    ],
+    ids=itertools.count(),
+)
+def test_only_a_newer_kernel_of_the_same_flavour_counts(boot, expected):
+    assert answer(debian=YES, boot=boot) is expected
+
+
+@pytest.mark.parametrize(
+    ("seen", "expected"),
+    [
+        ({"sentinel": YES}, Reboot.YES),
+        ({}, Reboot.UNKNOWN),
+        ({"facts": SystemFacts(0.0, SystemKind.NIXOS, "NixOS", "")}, Reboot.NO),
+        ({"facts": SystemFacts(0.0, SystemKind.NIXOS, "NixOS", ""), "sentinel": YES}, Reboot.YES),
+        ({"facts": SystemFacts(0.0, SystemKind.NIXOS, "NixOS", "", reboot_needed=True)}, Reboot.YES),
+        ({"debian": YES}, Reboot.NO),
+        ({"debian": YES, "dnf": Completed(1, b"", b"No such command")}, Reboot.NO),
+        ({"dnf": Completed(1, b"", b"No such command")}, Reboot.UNKNOWN),
+        ({"dnf": Completed(1, b"Reboot is required to fully utilize")}, Reboot.YES),
+        ({"dnf": Completed(0)}, Reboot.NO),
+        ({"zypper": Completed(0)}, Reboot.NO),
+        ({"zypper": Completed(0), "boot": kernels("6.4.0-1.5-default", "6.4.0-1.7-default")}, Reboot.YES),
+        ({"zypper": Completed(102)}, Reboot.YES),
+        ({"zypper": Completed(7)}, Reboot.UNKNOWN),
+        ({"needs_restarting": Completed(0)}, Reboot.NO),
+        ({"needs_restarting": Completed(1)}, Reboot.UNKNOWN),
+        ({"needs_restarting": Completed(1, b"Reboot is suggested to ensure that")}, Reboot.YES),
+        ({"needs_restarting": Completed(1, b"Reboot is probably not necessary.")}, Reboot.UNKNOWN),
+        ({"needs_restarting": Completed(1, b"Reboot is required to fully utilize", b"a warning")}, Reboot.YES),
+        ({"needs_restarting": Completed(1, b"", b"Error: rpmdb open failed")}, Reboot.UNKNOWN),
+        ({"needs_restarting": Completed(2)}, Reboot.UNKNOWN),
+    ],
+)
+def test_answer(seen, expected):
+    assert answer(**seen) is expected
+
+
+def test_a_command_needs_an_admin():
+    assert role_of_order(RebootOrder(if_needed=True)) is Role.OPERATOR
+    assert role_of_order(RebootOrder(run="true")) is Role.ADMIN
+
+
+def test_the_plan_hides_no_part_of_a_command():
+    assert RebootOrder(run="true\nrm x\x1b[2K\u202e").danger().endswith(r"true\nrm x\x1b[2K\u202e")
+
+
+@pytest.mark.needs("bash")
+@pytest.mark.parametrize("command", ["echo '$HOME' `id`", "a \\n 'b'\n\t$c\u202e1"])
+def test_the_command_line_of_a_plan_is_one_line_that_gives_the_same_command(command):
+    line = command_line(RebootOrder(run=command), "node01")
+    printed = subprocess.check_output(["bash", "-c", f'reboot() {{ printf %s "$3"; }}; {line}'])
+    assert (line.isprintable(), printed.decode()) == (True, command)

@@ -1,0 +1,74 @@
+"""The rules on downgrading, each beside the harmless case that looks like it."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.model.diagnosis import Boot, Evidence
+from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
+from plasmatui.model.life_signs import LifeSigns
+from plasmatui.model.node import ConsoleState, StageState
+from plasmatui.model.system import Mark
+from plasmatui.model.words import Stage
+from plasmatui.operations.recover.downgrade_question import is_started_for_failed_boot
+from plasmatui.operations.recover.fresh_readings import Condition
+from plasmatui.operations.runner.interfaces import ShortMemory
+from plasmatui.operations.update.generation_marks import GENERATIONS, known_marks, note_login, note_marks
+from tests.support.states import node
+
+
+def login(booted, running, default):
+    base = running.removesuffix("-special")
+    return SystemFacts(1.0, SystemKind.NIXOS, boot_id=booted, booted=booted, running=running, base=base, next=default)
+
+
+@pytest.mark.parametrize(
+    ("logins", "has_worked"),
+    [
+        pytest.param([], False, id="never seen"),
+        pytest.param([("a", "a", "a")], True, id="booted"),
+        pytest.param([("a-special", "a-special", "a")], True, id="booted as a specialisation"),
+        pytest.param([("a", "a", "a"), ("a", "b", "b")], False, id="only switched to"),
+        pytest.param([("a", "a", "a"), ("a", "a", "b")], False, id="staged"),
+        pytest.param([("a", "a", "a"), ("b", "b", "b"), ("b", "a", "a")], True, id="rolled back to"),
+    ],
+)
+def test_default_has_worked_once_it_has_booted_up_to_a_login(logins, has_worked):
+    memory = ShortMemory()
+    for each in logins:
+        note_login("n1", memory, login(*each))
+    assert known_marks("n1", memory).default_has_worked is has_worked
+
+
+def test_record_without_a_default_protects_the_last_booted_system_until_it_is_rejected():
+    memory = ShortMemory()
+    memory.put(GENERATIONS + "n1", b'{"booted": {"a": {"id": "first", "seen": 1.0}}}')
+    assert known_marks("n1", memory).default_has_worked
+    note_marks("n1", memory, {"a": Mark.REJECTED})
+    assert not known_marks("n1", memory).default_has_worked
+
+
+CRASHED = {"stage": StageState(Stage.FIRST_BOOT, 1.0, outcome="stopped", has_crashed=True)}
+RECORDED = {"console": ConsoleState(since=0.5), "facts": NodeFacts(system=login("a", "a", "a"))}
+UNRECORDED = {"console": ConsoleState(since=2.0)}
+
+
+@pytest.mark.parametrize(
+    ("evidence", "fields", "is_script", "may_downgrade"),
+    [
+        pytest.param({"boot": Boot.STOPPED}, {}, False, True, id="failed boot"),
+        pytest.param({"boot": Boot.STOPPED}, CRASHED, True, False, id="panic of a running system"),
+        pytest.param({"signs": LifeSigns(is_locked_up=True)}, UNRECORDED, True, False, id="lock-up"),
+        pytest.param({"is_off": True}, RECORDED, True, True, id="powered off, with --yes"),
+        pytest.param({"is_off": True}, RECORDED, False, False, id="powered off, and a person can answer"),
+        pytest.param({"is_off": True, "has_only_lost_mains": True}, UNRECORDED, True, False, id="AC loss"),
+        pytest.param({}, RECORDED, True, False, id="hang without a boot on its console"),
+        pytest.param({}, UNRECORDED, True, True, id="unknown, with --yes"),
+        pytest.param({}, UNRECORDED, False, False, id="unknown, and a person can answer"),
+    ],
+)
+def test_recover_may_downgrade_only_if_it_was_run_for_the_failed_boot(evidence, fields, is_script, may_downgrade):
+    site = SimpleNamespace(state=lambda name: node(name, **fields), boots=SimpleNamespace(current=lambda _: None))
+    work = SimpleNamespace(node="n1", site=site, unattended=is_script)
+    found = Condition(Evidence(accepts_login=False, **evidence), ssh="no answer")
+    assert is_started_for_failed_boot(work, found) is may_downgrade

@@ -1,0 +1,32 @@
+"""Plans of orders whose nodes cannot all take part."""
+
+from __future__ import annotations
+
+import dataclasses
+from types import SimpleNamespace
+from typing import Any, cast
+
+from plasmatui.model.operation import NodePlan, Pace
+from plasmatui.model.orders.own import OwnOrder
+from plasmatui.operations.runner.node_claims import Claim, waiting
+from plasmatui.operations.runner.plans import in_use, make_plan
+from tests.engine.fakes import FakeBackend, make_site, rack
+
+
+async def test_a_node_that_another_engine_works_on_stays_left_out() -> None:
+    """What an order finds out about a node must not bring it back into the plan."""
+    coordinator: Any = SimpleNamespace(held=lambda node: "n1 is reserved" if node == "n1" else "")
+    site = dataclasses.replace(
+        make_site(rack(2), FakeBackend(rack(2)), cast(Any, SimpleNamespace(usual=lambda *_: 0.0))),
+        coordinator=coordinator,
+    )
+    plan = await make_plan(OwnOrder("scrub"), ("n1", "n2"), Pace(), site, {"n1": Claim(), "n2": Claim()})
+    assert plan.nodes[0].skipped == "n1 is reserved"
+    assert "no action scrub" in plan.nodes[1].skipped
+
+
+def test_a_node_that_is_being_installed_is_left_out_because_of_that() -> None:
+    strange = NodePlan("node08", skipped="node08: its host key is unknown")
+    assert in_use(strange, waiting("node08", 8)).skipped.startswith("node08: operation 8 is running on it. ")
+    free = NodePlan("node07", skipped="node07: connection refused")
+    assert in_use(free, Claim()) is free

@@ -1,0 +1,135 @@
+"""What must be writable before a step, and what a boot leaves with the boot service, row by row."""
+
+import asyncio
+import contextlib
+import os
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.engine.operations.recorder import JournalLedger
+from plasmatui.inventory.loader import load
+from plasmatui.model.operation import NodePlan
+from plasmatui.model.step import Effect, Step
+from plasmatui.operations.power import netboot
+from plasmatui.operations.runner import writable_records
+from plasmatui.paths import boot_states
+from plasmatui.pxe.installers.offers import Offer, Offers, Phase
+from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.once import INSTALLED, PENDING, BootStates
+from plasmatui.pxe.service.pending import left_to_disk
+
+MAC = "52:54:00:00:00:01"
+
+
+@pytest.mark.simulated_time
+@pytest.mark.parametrize(
+    ("seconds", "written", "trouble"),
+    [(0, True, ""), (0, False, "it is damaged"), (60, True, "not written within 3 s")],
+)
+async def test_an_intent_counts_only_once_the_journal_has_it(seconds, written, trouble):
+    journal = SimpleNamespace(flush=lambda: asyncio.sleep(seconds, written), problem="it is damaged")
+    ledger = JournalLedger(None, journal, None, None)
+    found = await ledger.trouble()
+    assert (await ledger.intent(), trouble in found, bool(found)) == (not trouble, True, bool(trouble))
+
+
+@pytest.mark.parametrize(
+    ("effect", "host", "problem"),
+    [
+        (Effect.DESTROYS, {}, ""),
+        (Effect.DESTROYS, {"trouble": "it is damaged"}, "it is damaged"),
+        (Effect.DESTROYS, {"f_bavail": 1}, "is full"),
+        (Effect.DESTROYS, {"f_bavail": 1, "uid": 0}, ""),
+        (Effect.DESTROYS, {"f_flag": os.ST_RDONLY}, "cannot be written"),
+        (Effect.DESTROYS, {"allowed": False}, "cannot be written"),
+        (Effect.STOPS_MACHINE, {"trouble": "it is damaged", "inventory": "gone/inventory.yaml"}, ""),
+        (Effect.EDITS_INVENTORY, {"inventory": "gone/inventory.yaml"}, "edit the file by hand"),
+    ],
+)
+async def test_a_step_needs_only_the_files_that_it_writes(tmp_path, monkeypatch, effect, host, problem):
+    usual = {"f_frsize": 4096, "f_bfree": 10**6, "f_bavail": 10**6, "f_flag": 0, "uid": 1000, "allowed": True}
+    host = SimpleNamespace(**usual | {"trouble": "", "inventory": ""} | host)
+    answers = {
+        "statvfs": lambda path: path.stat() and host,
+        "geteuid": lambda: host.uid,
+        "access": lambda *_: host.allowed,
+    }
+    monkeypatch.setattr(writable_records, "os", SimpleNamespace(**vars(os) | answers))
+    site = SimpleNamespace(
+        ledger=SimpleNamespace(trouble=lambda: asyncio.sleep(0, host.trouble)),
+        jobs=tmp_path / "not/yet",
+        inventory=lambda: SimpleNamespace(path=tmp_path / host.inventory),
+    )
+    found = await writable_records.unwritable([Step("", "", "", 1.0, effect=effect)], site)
+    assert problem in found.message if problem else found is None
+
+
+@pytest.fixture
+def work(tmp_path):
+    """The work of operation 7 on n1, on a host whose boot service has run."""
+    path = tmp_path / "inventory.yaml"
+    path.write_text(f"version: 1\ncluster: {{name: c}}\nnodes: {{n1: {{mac: '{MAC}'}}}}\n")
+    inventory, lines, states = load(path), [], BootStates(boot_states(path))
+    states.prepare()
+    site = SimpleNamespace(inventory=lambda: inventory)
+    facts = {"node": "n1", "number": 7, "mark": "own", "netboot": "", "uncancelled": contextlib.nullcontext}
+    return SimpleNamespace(**facts, site=site, log=lines.append, lines=lines, states=states, offers=Offers(states.path))
+
+
+@pytest.mark.parametrize(("owner", "stays"), [("own", False), ("another", True), (None, False)])
+def test_an_operation_withdraws_only_its_own_offer(work, owner, stays):
+    work.offers.change("n1", lambda _: owner and Offer(owner, time.time() + 60))
+    assert (netboot.withdraw(work.site.inventory(), "n1", "own"), list(work.offers.waiting())) == ("", ["n1"] * stays)
+
+
+async def test_an_installed_node_is_left_to_its_disk_and_a_host_without_a_boot_service_gets_no_file(work):
+    for _ in range(2):
+        await netboot.leave_to_disk(work)
+    assert (work.states.installed(MAC), work.states.get(MAC).changes, len(work.lines)) == (True, 1, 1)
+    work.states.path.unlink()
+    await netboot.offer_installer(work, 60)
+    assert (netboot.offers_of(work.site.inventory()), work.offers.waiting()) == (None, {})
+
+
+@pytest.mark.parametrize("phase", Phase)
+@pytest.mark.parametrize("seconds", [60, -1])
+def test_an_offer_gives_its_script_and_its_answers_only_in_their_phase_and_time(work, phase, seconds):
+    work.offers.change("n1", lambda _: Offer("own", time.time() + seconds, phase))
+    (work.states.path.with_suffix(".offers") / "n2.json").write_text("damaged")
+    offer = work.offers.get("n1")
+    assert list(work.offers.waiting()) == ["n1"] * (seconds > 0 and phase in ("announced", "released"))
+    assert (offer.serves, offer.ended) == (seconds > 0 and phase in ("booted", "fetched"), phase in ("done", "failed"))
+
+
+def test_only_the_token_of_an_offer_is_accepted():
+    assert [Offer("", 0, token=own).accepts(sent) for own, sent in ("aa", "ab", ("", ""))] == [True, False, False]
+
+
+def test_a_node_with_an_answer_file_gets_no_nixos_installer():
+    site = SimpleNamespace(inventory=lambda: SimpleNamespace(installer_of=lambda node: node != "nixos"))
+    plans = netboot.without_installers((NodePlan("nixos"), NodePlan("other"), NodePlan("x", skipped="off")), site, "")
+    assert [plan.error or plan.skipped for plan in plans] == ["", "refused", "off"]
+
+
+@pytest.mark.parametrize(("seconds", "gets_installer"), [(60, True), (-1, False)])
+def test_an_installed_node_gets_its_installer_only_while_an_offer_waits(work, tmp_path, seconds, gets_installer):
+    source = InventorySource(tmp_path / "inventory.yaml", tmp_path)
+    work.states.set([MAC], INSTALLED, "test")
+    work.offers.change("n1", lambda _: Offer("own", time.time() + seconds))
+    assert (left_to_disk(source, work.states, MAC) is None) == gets_installer
+    source.close()
+
+
+@pytest.mark.parametrize(
+    ("builtin", "state", "gets_installer"),
+    [(True, None, False), (True, PENDING, True), (False, None, True), (False, INSTALLED, False)],
+)
+def test_only_the_built_in_servers_take_an_unknown_node_to_be_in_use(work, tmp_path, builtin, state, gets_installer):
+    path = tmp_path / "inventory.yaml"
+    path.write_text(path.read_text() + "pxe: {dhcp: builtin, interface: lo}\n" * builtin)
+    if state:
+        work.states.set([MAC], state, "test")
+    with contextlib.closing(InventorySource(path, tmp_path)) as source:
+        assert (left_to_disk(source, work.states, MAC) is None) == gets_installer

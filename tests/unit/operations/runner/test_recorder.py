@@ -1,0 +1,19 @@
+"""What the part of a node in an operation logs."""
+
+from __future__ import annotations
+
+from unittest.mock import Mock
+
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.words import OperationState
+from plasmatui.operations.runner.node_work import NodeWork
+
+
+def test_the_same_reason_of_several_attempts_is_logged_once() -> None:
+    lines: list[str] = []
+    site = Mock(ledger=Mock(log=lambda number, node, text: lines.append(text)))
+    site.inventory().policy.phase_times = ()
+    part = NodeWork(NodeRecord("n1", OperationState.RUNNING), (), site, Mock(overridden=()))
+    for reason in ("no answer", "no answer", "refused", "refused", "no answer"):
+        part.log_attempt(reason)
+    assert lines == [f"waiting for SSH: {reason}" for reason in ("no answer", "refused", "no answer")]
