@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Leaves(Enum):
-    """How an order that has disturbed a node leaves it."""
+    """The state in which an operation leaves a node that it has disrupted."""
 
     IN_SERVICE = "in-service"
     OUT = "out"
@@ -34,7 +34,7 @@ class CheckedPlans(NamedTuple):
 
 @dataclass(frozen=True)
 class Kind:
-    """How one kind of order is planned and run.
+    """Declares how one kind of operation is planned and run.
 
     Attributes:
         act: runs one node's part, given its `NodeWork` and the order.
@@ -119,7 +119,7 @@ def _marking(
     """Return `does`. Made this way, its keywords are the fields of `Kind`, with their types."""
 
     def does(order: type[Order], steps: Steps, /, *args: Properties.args, **more: Properties.kwargs) -> Mark:
-        """Mark the coroutine that runs one node's part of an order. For the keywords, see `Kind`."""
+        """Register the coroutine that runs one node's part of an operation. For the keywords, see `Kind`."""
 
         def mark(act: Act) -> Act:
             KINDS[order] = make(act, lambda given, node, site: with_phases(steps(given, node, site)), *args, **more)

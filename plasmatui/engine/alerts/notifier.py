@@ -1,4 +1,4 @@
-"""Give the problems that need a person to the hook `notify`: each one once, and so its end."""
+"""Sends alerts to the hook `notify`: each problem once when it begins, and once when it ends."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ MAX_BYTES: Final = 64 * 1024
 
 
 class Notifier:
-    """See the module. A message stays in the journal until the hook has succeeded."""
+    """Queues alerts and delivers them. A message stays in the journal until the hook has succeeded."""
 
     def __init__(
         self, store: Store, memory: Memory, inventory: Callable[[], Inventory], machines: Machines, last_hook: LastHook

@@ -174,7 +174,7 @@ class NoMonitoring:
 
 
 class Boots(Protocol):
-    """Boot watch data of a node."""
+    """Gives operations what the boot watch has seen of a node, and takes their own observations."""
 
     def current(self, node: str) -> BootTimeline | None:
         """Return the running boot, or else the last one."""

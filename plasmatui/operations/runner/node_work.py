@@ -368,8 +368,8 @@ class NodeWork:
             await self._may_go_on()
 
     async def before_preparing(self, id_: str) -> None:
-        """Wait until nothing speaks against a step that restarts the node. A busy node may end its work with a reboot
-        of its own, which must neither use our choice for the next boot, nor be taken for our restart.
+        """Wait until no hazard blocks a step that restarts the node. A busy node may end its work with a reboot of its
+        own, which must neither use our choice for the next boot, nor be taken for our restart.
 
         Raises: as `HazardCheck.before`.
         """

@@ -1,4 +1,4 @@
-"""Evidence expires when we wait. `NodeWork.act` renews it directly before a step that disrupts the node."""
+"""Keeps the precondition of a disruptive step fresh: `NodeWork.act` checks it again after each wait."""
 
 from __future__ import annotations
 

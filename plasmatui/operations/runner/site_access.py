@@ -1,4 +1,4 @@
-"""Everything that an operation can reach, in one object."""
+"""The engine and the external systems, as operations reach them."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ class Site:
         evaluated: nix's output by locked flake and command.
         writing: held while files of the flake are written.
         copies: limits copies of closures to nodes: how many at once, and how much bandwidth.
-        cards: the network cards that ask to boot, for the nodes that learn theirs.
+        cards: the NICs that ask to boot, for the nodes that learn theirs.
     """
 
     machines: Machines
