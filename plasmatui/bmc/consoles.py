@@ -142,7 +142,7 @@ class ConsoleKeeper:
         self._keeper(node).console().write(data)
 
     def send_break(self, node: str) -> None:
-        """Raises: as `write`."""
+        """Send a serial break. Raises as `write`."""
         self._keeper(node).console().send_break()
 
     async def reopen(self, node: str, *, takeover: bool) -> None:
@@ -155,7 +155,7 @@ class ConsoleKeeper:
         self._keeper(node).reopen(takeover)
 
     def powered_on(self, node: str) -> None:
-        """Try a console that is not open at once: some BMCs have none while the machine is off (pyghmi's)."""
+        """Retry at once a console that is not open: some BMCs have none while the machine is off (pyghmi's)."""
         keeper = self._keepers.get(node)
         if keeper is not None and keeper.state.status in (ConsoleStatus.UNAVAILABLE, ConsoleStatus.WAITING):
             keeper.wake()

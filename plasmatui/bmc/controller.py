@@ -39,7 +39,7 @@ class BmcTarget(BmcEntry, _Named):
         return not self.keep_session or self.power is not None
 
     def by_ipmi(self, port: int | None = None) -> BmcTarget:
-        """Return the IPMI settings of a BMC with another driver. `port`: the IPMI port that the BMC reports."""
+        """Return the IPMI settings of a BMC that uses another driver. `port`: the IPMI port that the BMC reports."""
         own = self.console
         return replace(
             self,
@@ -53,7 +53,7 @@ class BmcTarget(BmcEntry, _Named):
 
 def target_of(node: str, entry: BmcEntry) -> BmcTarget:
     """Return a node's BMC address and settings from the inventory."""
-    # Only orders use `firmware`: a change of it needs no new session.
+    # Only operations use `firmware`: a change of it needs no new session.
     return BmcTarget(node=node, **{**vars(entry), "firmware": ""})
 
 
@@ -134,9 +134,9 @@ class Controller(Protocol):
     async def power(self) -> Power: ...
 
     async def order_power(self, action: PowerAction) -> str:
-        """Send the order. Does not wait for its effect, except for a cycle or reset that is made of off and on.
+        """Send a power command. Does not wait for its effect, except for a cycle or reset that is made of off and on.
 
-        If the BMC does not support the order, return in words what was sent instead; otherwise "".
+        If the BMC does not support the command, return in words what was sent instead; otherwise "".
         """
 
     async def boot_device(self) -> BootDevice | None:

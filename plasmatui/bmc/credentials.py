@@ -55,7 +55,7 @@ async def password_of(target: BmcTarget, where: str) -> str:
 
 
 async def secret_of(secret: Secret, what: str) -> str:
-    """Return a secret of a login.
+    """Return a secret that a login needs.
 
     Raises:
         BmcError: "bmc-login": it is not available; the message begins with `what`.

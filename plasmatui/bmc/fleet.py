@@ -31,7 +31,8 @@ MANY: Final = 250
 POLL_SOON: Final = 10.0
 """Seconds of fast polling after a call of `poll_soon`."""
 LOCKOUT_WINDOW: Final = 60.0
-"""Seconds for which a BMC stays paused after a change that failed: that has used up the refusals that it allows."""
+"""Seconds for which a BMC stays paused after a password change that failed: that has used up the refusals that it
+allows."""
 
 
 class Fleet:
@@ -111,7 +112,7 @@ class Fleet:
         return Power.UNKNOWN if member is None else member.reading.power
 
     def describe(self, node: str, action: PowerAction | BootDevice | str) -> str:
-        """Return the exact call that an order makes, whether or not the BMC works now."""
+        """Return the exact call that an action makes, whether or not the BMC works now."""
         return self._member(node).controller.describe(action)
 
     def retry(self, node: str) -> None:
@@ -207,7 +208,7 @@ class Fleet:
         """Whether the BMC reports `wanted` within `limit` seconds. Readings from before the call do not count.
 
         Raises:
-            BmcError: it refuses, or does not answer at the end of the limit.
+            BmcError: it refuses, or does not answer when the time is up.
         """
         member = self._member(node)
         try:

@@ -51,16 +51,16 @@ class FleetOptions:
         period: between two polls of a BMC, longer in large fleets. The polls of all BMCs are spread over it.
         longest_ipmi: the most that this grows to over IPMI: an idle session would need a keep-alive as well.
         together: polls that are due within so many seconds are made at once: to wake up costs more than a poll.
-        rare: the same if each poll starts a program or needs a login, which many BMCs write to their logs.
+        rare: between two polls if each starts a program or needs a login, which many BMCs write to their logs.
         fast: between two polls while a caller waits for a power change.
         logons: number of BMCs to log in to at once. slow_logon: a login that takes longer does not count any more: it
             waits for its BMC, and must not hold back others.
         logon_spacing: between two first logins.
-        attribution: how long after an order a power change counts as its effect.
+        attribution: how long after a power command a power change counts as its effect.
         close_limit: for closing all sessions.
         steady: how long a BMC must have answered before its failures are forgotten. So an unstable BMC is retried
             less and less often, and does not fill the journal.
-        booting_pause: longest pause between two logins within `attribution` of a power order. A BMC that shares the
+        booting_pause: longest pause between two logins within `attribution` of a power command. A BMC that shares the
             machine's network port is away while the machine starts, and its console is needed most then.
         busy: how long a poll is repeated while the BMC answers "not now".
     """
@@ -172,8 +172,8 @@ class Member:
     # --- the breaker ---------------------------------------------------------------------------------------------
 
     def obstacle(self) -> BmcError | None:
-        """Return why the BMC cannot be used now, or None if a call is worth a try. A BMC that has only lost a session,
-        as after its restart, is: only the polls pause for it."""
+        """Return why the BMC cannot be used now, or None if a call is worth a try. It is worth a try if the BMC has
+        only lost a session, as after its restart: only the polls pause for that."""
         error = self._standing()
         return None if error is None or error.id == "bmc-reset" else error
 
@@ -237,12 +237,13 @@ class Member:
     # --- power ---------------------------------------------------------------------------------------------------
 
     def ordered(self, action: PowerAction, by: str) -> None:
-        """Record that an order is about to be sent, so that the power changes it causes are attributed to `by`."""
+        """Record that a power command is about to be sent, so that the power changes it causes are attributed to
+        `by`."""
         self._booting_until = self._clock.mono() + self._options.attribution
         self._order = _Order(by, _EXPECTED[action], self._booting_until)
 
     def not_ordered(self) -> None:
-        """Record that the order failed."""
+        """Record that the power command failed."""
         self._order = None
 
     def saw(self, power: Power, asked: float) -> None:
@@ -362,7 +363,7 @@ class Member:
         )
 
     def _until_next(self, phase: float) -> float | None:
-        """Return the seconds until the next round, or None if only a user can start one."""
+        """Return the seconds until the next poll, or None if only a user can start one."""
         now = self._clock.mono()
         if now < self.paused_until:
             return self._options.period
@@ -384,7 +385,7 @@ class Member:
             if timer is not None:
                 timer.cancel()
 
-    # --- telling -------------------------------------------------------------------------------------------------
+    # --- reporting -----------------------------------------------------------------------------------------------
 
     def _change(self, **fields: object) -> None:
         state = msgspec.structs.replace(self.state, **fields)

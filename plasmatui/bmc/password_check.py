@@ -1,4 +1,4 @@
-"""Finds out by logins which password a BMC has after a change. Its answer to the change proves nothing: an iDRAC
+"""Finds out, by logging in, which password a BMC has after a change. Its answer to the change proves nothing: an iDRAC
 accepts it and refuses the new password for a while, and a command that was sent twice is refused although it worked."""
 
 from __future__ import annotations
@@ -37,9 +37,10 @@ SETTLED: Final = 60.0
 (dell/iDRAC-Redfish-Scripting 126)."""
 
 AWAY: Final = 300.0
-AWAY_INTERVAL: Final = 5.0
-"""Seconds for which a login that gets no verdict is repeated, and between two of these. Some BMCs restart their web
+"""Seconds for which a login is repeated while the BMC neither accepts nor refuses it. Some BMCs restart their web
 server."""
+AWAY_INTERVAL: Final = 5.0
+"""Seconds between two such logins."""
 
 LONGEST: Final = AWAY + max(sum(pause for pause, _ in logins) for logins in _LOGINS.values())
 

@@ -11,8 +11,8 @@ from plasmatui.bmc.retries import Switch, order_power
 from plasmatui.model.words import Power, PowerAction
 
 OFF_LIMIT: Final = 60.0
+"""Seconds to wait for a machine to go off."""
 OFF_POLL: Final = 1.0
-"""Seconds: the longest wait for a machine to go off, and the pause between two checks."""
 
 _NAMES: Final = {PowerAction.CYCLE: "power cycle", PowerAction.RESET: "reset"}
 

@@ -23,8 +23,8 @@ from plasmatui.text import clean_line
 from plasmatui.trace import private, traced
 
 LIMIT: Final = 30.0
+"""Seconds for one program."""
 AT_ONCE: Final = 16
-"""Seconds for one program, and how many may run at the same time."""
 _LONGEST: Final = 64 * 1024
 _OFF: Final = re.compile(r"\b(?:off|shut off|shut down|not running|stopped|halted|inactive|down)\b", re.IGNORECASE)
 _ON: Final = re.compile(r"\b(?:on|running|active|up|paused)\b", re.IGNORECASE)

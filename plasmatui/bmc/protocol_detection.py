@@ -20,8 +20,8 @@ from plasmatui.trace import traced
 from plasmatui.trace.recording import Keep, Record
 
 LIMIT: Final = 4.0
+"""Seconds for one complete request."""
 TRIES: Final = 2
-"""Seconds for one complete request, and how often it is sent over UDP."""
 _LONGEST: Final = 64 * 1024
 _AS_IT_IS: Final = {"Accept-Encoding": "identity"}
 _CONSOLE_PORT: Final = 2200
@@ -115,7 +115,7 @@ async def redfish(host: str, port: int) -> RedfishService | None:
 
 
 async def _root(client: httpx.AsyncClient, host: str, origin: str) -> bytes:
-    """Read the service root. PiKVM has it only without the last slash. No redirect is followed to where it points."""
+    """Read the service root. PiKVM has it only without the last slash. Redirects are not followed."""
     body = b""
     for path in ("/redfish/v1/", "/redfish/v1"):
         with traced.redfish(host, "GET", path, None) as record:

@@ -13,8 +13,8 @@ _ABSENT = "absent"
 
 
 def told_apart(readings: Iterable[SensorReading]) -> tuple[SensorReading, ...]:
-    """Return the readings, and number those with the same name and kind, so that users can see which one is
-    critical. Empty bays are counted and left out, so that no supply takes the name of one that was pulled."""
+    """Return the readings, and number those with the same name and kind, so that users can see which one is critical.
+    Empty bays are counted and then dropped, so that no power supply takes the name of one that was pulled."""
     found = tuple(readings)
     total = Counter((one.name, one.kind) for one in found)
     count: Counter[tuple[str, str]] = Counter()

@@ -107,7 +107,7 @@ async def change_setting(switch: Switch, change: Callable[[], Awaitable[T]]) -> 
 
 
 async def order_power(switch: Switch, action: PowerAction) -> str:
-    """Send a power order. Before it is sent again, the power is read: the order may have taken effect meanwhile.
+    """Send a power command. Before it is sent again, the power is read: the command may have taken effect meanwhile.
 
     A cycle, a reset or a soft shutdown whose answer was lost is never repeated.
 

@@ -32,7 +32,7 @@ class TwoDrivers:
         self._now: Controller | None = None  # the driver that logged in last
         self._turns = asyncio.Lock()
         self._instead = asyncio.Lock()
-        self._other_refuses = False  # its password; it is not tried again before the next login
+        self._other_refuses = False  # then it is not tried again before the next login
 
     async def connect(self) -> None:
         async with self._turns:

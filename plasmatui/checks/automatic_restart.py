@@ -1,4 +1,4 @@
-"""Whether each node comes back without a person after a panic, a hang and a power cut: yes, no, or not known."""
+"""Whether each node restarts automatically after a panic, a hang and a power cut: yes, no, or unknown."""
 
 from __future__ import annotations
 
@@ -22,14 +22,15 @@ from plasmatui.remote.self_restart import SelfRestart, Watchdog, ask_self_restar
 from plasmatui.storage.unlocking import Unlocking, ask_unlocking
 
 WATCHDOG_SECONDS: Final = 300
-"""As in a generated flake. Projects that began with less have raised theirs to this, after resets of busy machines."""
+"""Seconds, as in a generated flake. Projects that began with less have raised theirs to this, after resets of busy
+machines."""
 
 LUKS_LAYOUT: Final = {"/dev/mapper/crypted": False}
 """The device of the layout luks, which has no key file."""
 
 
 class Answer(StrEnum):
-    """The worst comes first."""
+    """Whether a node restarts automatically. The worst answer comes first."""
 
     NO = "no"
     NOT_KNOWN = "unknown"
@@ -38,7 +39,7 @@ class Answer(StrEnum):
 
 @dataclass(frozen=True)
 class Verdict:
-    """About one thing that a node needs in order to come back."""
+    """The verdict on one thing that a node needs in order to restart automatically."""
 
     answer: Answer
     reason: str = ""
@@ -47,7 +48,7 @@ class Verdict:
 
 @dataclass(frozen=True)
 class System:
-    """What a running node has said."""
+    """What a running node has reported."""
 
     kernel: SelfRestart
     unlocking: Unlocking
@@ -156,7 +157,8 @@ async def _after_crash(context: Context, judge: Callable[[System], Verdict]) -> 
 
 
 def _nodes_with_a_system(context: Context) -> tuple[str, ...]:
-    """A blank machine has nothing to restart. One that is running may have a system that no login has seen yet."""
+    """Return the nodes that are installed or running. A blank machine has nothing to restart. One that is running may
+    have a system that no login has seen yet."""
     return tuple(node for node in context.inventory.nodes if context.installed(node) or context.runs(node))
 
 
@@ -170,7 +172,7 @@ async def _policy(context: Context, node: str) -> Verdict:
 
 
 async def _system(context: Context, node: str) -> System | None:
-    """Return None if no installed system answers. `ssh-login` says why."""
+    """Return what a node reports, or None if no installed system answers. `ssh-login` says why."""
 
     async def read() -> System | None:
         inventory = context.inventory

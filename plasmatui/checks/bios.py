@@ -23,7 +23,7 @@ _RESERVED: Final = 0.95
 
 @dataclass(frozen=True)
 class Need:
-    """Something that must be on. It is if any setting with one of these names is."""
+    """A BIOS feature that must be on. It is on if any setting with one of these names is."""
 
     what: str
     names: str

@@ -73,7 +73,7 @@ async def _http(context: Context) -> Found:
 
 
 async def unit_states(units: tuple[str, ...]) -> dict[str, str]:
-    """Return the state of systemd units on this host, such as "active" or "failed". Unknown units are left out."""
+    """Return the state of systemd units on this host, such as "active" or "failed". Unknown units are omitted."""
     if not await asyncio.to_thread(_BOOTED.is_dir):
         return {}
     names = tuple(f"{unit}.service" for unit in units)

@@ -108,7 +108,7 @@ class _Restarts:
     def update(self, waiting: set[str]) -> bool:
         """Take the units that wait for their restart. Return whether a first wait has begun or ended."""
         now = time.monotonic()
-        self._last_seen |= dict.fromkeys(self._waiting, now)  # the probe is silent while nothing changes
+        self._last_seen |= dict.fromkeys(self._waiting, now)  # the probe prints nothing while nothing changes
         recent = [(name, at) for name, at in self._last_seen.items() if now - at < STABLE]
         self._last_seen = dict(recent[:MAX_RESTARTING])
         before = self._in_first_wait
@@ -149,7 +149,8 @@ class Snapshot:
         return changed
 
     def _update_units(self, lines: Iterable[str], ignored: Collection[str]) -> set[str]:
-        """A failed unit that is started again has only recovered once it is no longer activating."""
+        """Return what has changed about the units. A failed unit that is started again has only recovered once it is no
+        longer activating."""
         before = self._failed
         self._failed = set()
         waiting = set()

@@ -33,7 +33,7 @@ from plasmatui.text import clean_line
 log = logging.getLogger(__name__)
 
 LIMIT: Final = 90.0
-"""Seconds for one check. The queries in it have their own, shorter limits."""
+"""Seconds for one check. The queries in it have their own, shorter timeouts."""
 LIMITS: Final = {"flake-nodes": host.FLAKE_LIMIT + 5.0, "node-health": 300.0, "node-watched": 300.0}
 AT_ONCE: Final = 16
 

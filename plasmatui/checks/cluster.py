@@ -153,7 +153,8 @@ async def firewall(context: Context) -> Found:
 
 
 async def iam_login(context: Context) -> Found:
-    """IAM's `/health` needs no login, so only this shows that its users can be read (runbook 6.1)."""
+    """Check that IAM answers an authorised request. IAM's `/health` needs no login, so only this shows that its users
+    can be read (runbook 6.1)."""
     from plasmatui.cluster.errors import ServiceError
 
     clients, service = context.cluster(), context.inventory.services.get(_IAM)

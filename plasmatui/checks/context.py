@@ -39,7 +39,7 @@ class Context:
         state: the engine's directory.
         identities: reads which machine each node is; returns its contradictions, None if nothing confirms it.
         poll: makes the facts of Kubernetes, Slurm and Ceph in `states` fresh. check_machines: the same for findings.
-        watches: for each thing that the engine watches, why it cannot do so on a node; "" if it can.
+        watches: for each thing that the engine monitors, why it cannot do so on a node; "" if it can.
         tftp_port: 69, except in tests.
     """
 
@@ -88,8 +88,8 @@ class Context:
 
     @property
     def running(self) -> tuple[str, ...]:
-        """Return the nodes whose system should answer: those that are neither known to be off, nor wait in an
-        installer. The power of a node without a BMC is never known."""
+        """The nodes whose system should answer: those that are neither known to be off, nor wait in an installer. The
+        power of a node without a BMC is never known."""
         return tuple(node.name for node in self.nodes if self.runs(node.name))
 
     def installed(self, node: str) -> bool:

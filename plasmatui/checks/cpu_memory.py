@@ -27,7 +27,7 @@ class CpuTimes:
     total: int
 
     def percent_busy_since(self, earlier: CpuTimes) -> int | None:
-        """Return None if the counters have not advanced, as after a reboot."""
+        """Return the CPU load in percent, or None if the counters have not advanced, as after a reboot."""
         passed = self.total - earlier.total
         if passed <= 0:
             return None
@@ -37,7 +37,7 @@ class CpuTimes:
 
 @dataclass(frozen=True)
 class Memory:
-    """In bytes. `available` includes the caches that give way to programs."""
+    """A node's memory, in bytes. `available` includes the caches that give way to programs."""
 
     total: int
     available: int
@@ -57,7 +57,8 @@ def parse_cpu_times(text: str) -> CpuTimes | None:
 
 
 def parse_memory(text: str) -> Memory | None:
-    """Linux counts ZFS's cache as used, although it shrinks to `c_min` when programs need the memory."""
+    """Return total and available memory. Linux counts ZFS's cache as used, although it shrinks to `c_min` when programs
+    need the memory."""
     found = _OF_FREE.search(text) or _OF_MEMINFO.search(text)
     if found is None or not int(found[1]):
         return None

@@ -28,7 +28,7 @@ EXT4_ARGV: Final = ("sh", "-c", "grep -sH . /sys/fs/ext4/*/last_error_time /proc
 d3476f3dad4a and 6b76715d5e41). So the time of its last error is read, too."""
 
 MAX_FILE_SYSTEMS: Final = 256
-"""So many are asked for their free space. All questions of a reading must fit into one argument of 128 KiB."""
+"""The number whose free space is read. All queries of a reading must fit into one argument of 128 KiB."""
 
 _SYSTEM_PATHS: Final = ("/", "/nix/store", "/var/lib")
 _MD_MAJOR: Final = "9"
@@ -65,7 +65,7 @@ class Mount:
 
     @property
     def pool(self) -> str:
-        """File systems of one pool hang together."""
+        """Its ZFS pool, or else its device number. File systems of one pool hang at the same time."""
         return self.source.partition("/")[0] if self.kind == "zfs" else self.device
 
     @property
@@ -79,10 +79,16 @@ class Mount:
 
 @dataclass(frozen=True)
 class Mounts:
-    """One mount of each file system that is watched. `of_system`: the devices of /, /nix/store and /var/lib.
-    `skipped`: the number of those beyond `MAX_FILE_SYSTEMS`.
-    `permanent`: all mounts of the node's own file systems, also read-only ones, except for automounts.
-    `booted_from`: the ZFS pools and devices of /, /nix/store and /boot. `other_sources`: those of all other mounts."""
+    """The mounts of a node.
+
+    Attributes:
+        watched: one mount of each file system that is monitored.
+        of_system: the devices of /, /nix/store and /var/lib.
+        skipped: the number of file systems beyond `MAX_FILE_SYSTEMS`.
+        permanent: all mounts of the node's own file systems, also read-only ones, except for automounts.
+        booted_from: the ZFS pools and devices of /, /nix/store and /boot.
+        other_sources: those of all other mounts.
+    """
 
     watched: tuple[Mount, ...]
     of_system: frozenset[str]
@@ -148,8 +154,9 @@ def _is_local(mount: Mount) -> bool:
 
 
 def _meant_for_writes(mounts: Sequence[Mount]) -> Mount | None:
-    """An error makes the file system read-only, and leaves its mounts as they are. A person who remounts it changes
-    the mount too. ZFS never becomes read-only by an error."""
+    """Return a mount of one file system that should take writes, or None. An error makes the file system read-only, and
+    leaves its mounts as they are. A person who remounts it changes the mount too. ZFS never becomes read-only by an
+    error."""
     first = mounts[0]
     is_read_only_on_purpose = "ro" in first.options and (not first.writable or first.kind == "zfs")
     if is_read_only_on_purpose or first.kind in _IMAGES:
@@ -214,7 +221,7 @@ def judge_file_systems(
             if mount.device in mounts.of_system and space.usage.size:
                 usages.append(_tighter(space.usage, pools.writable.get(name)))
             shortages = space.shortages()
-            # A dataset's quota can be told from its pool's shortage only while the pool has room.
+            # A dataset's quota can be told from its pool's shortage only while the pool has free space.
             if shortages and name not in full_pools and name not in pools.unknown:
                 faults.append(_fault(DISK_FULL, mount.name, space.level, "; ".join(shortages)))
             elif shortages and mount.name in full_before:
@@ -227,7 +234,7 @@ def judge_file_systems(
 
 
 def _count(text: str) -> int:
-    """FAT and btrfs have no fixed number of inodes."""
+    """Return 0 for "-". FAT and btrfs have no fixed number of inodes."""
     return 0 if text == "-" else int(text)
 
 
@@ -278,7 +285,8 @@ class _Space:
 
 
 def _full_pool(name: str, space: PoolSpace, mounts: Sequence[Mount], ignored: Collection[str]) -> PartFault:
-    """A pool whose mount points are all silenced is meant to be full, so its fault takes the name of the first."""
+    """Return the fault of a full pool. A pool whose mount points are all silenced is meant to be full, so its fault
+    takes the name of the first."""
     is_silenced = bool(mounts) and all(mount.name in ignored for mount in mounts)
     status = ArrayStatus(name, ArrayState.FULL, ArrayRole.ZFS_POOL)
     level = 2 if space.free == 0 else 1

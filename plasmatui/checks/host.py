@@ -193,7 +193,7 @@ async def log_sources(context: Context) -> Found:
 
 
 async def log_recent(context: Context) -> Found:
-    """Check for recent log lines. Error logs are left out, because a healthy server does not write to them."""
+    """Check for recent log lines. Error logs are skipped, because a healthy server does not write to them."""
     now = time.time()
     found = {}
     for name, source in (await _sources(context)).items():
@@ -210,7 +210,7 @@ async def log_recent(context: Context) -> Found:
 
 
 async def dhcp_port_after_survey(context: Context) -> Found:
-    """The same as `dhcp_port`, but the built-in servers first look for other DHCP servers again."""
+    """Check the DHCP port as `dhcp_port` does, but let the built-in servers first look for other DHCP servers again."""
     if context.inventory.pxe.builtin:
         return _builtin_servers(await surveyed_status(context.inventory.pxe, 0.0))
     return await dhcp_port(context)

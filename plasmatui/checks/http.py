@@ -368,7 +368,7 @@ async def clock(context: Context) -> Found:
 
 
 def judged_clock(skew: float, doubt: float, fix: str) -> Found:
-    """Judge a clock. `skew`: seconds ahead of this host; `doubt`: possible measurement error in seconds."""
+    """Check a clock. `skew`: seconds ahead of this host; `doubt`: possible measurement error in seconds."""
     if abs(skew) - doubt <= CLOCK_MOST:
         return Found(OK, f"{abs(skew):.0f} s apart")
     return Found(FAILED, f"{abs(skew):.0f} s {'ahead of' if skew > 0 else 'behind'} this host", fix)

@@ -1,4 +1,4 @@
-"""What the engine's watch has found on the machines, and whether it can tell a person."""
+"""What monitoring has found on the machines, and whether its alerts reach a person."""
 
 from __future__ import annotations
 

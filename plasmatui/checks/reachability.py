@@ -45,7 +45,8 @@ class Port:
 
 @dataclass(frozen=True)
 class Reached:
-    """`fault`: why there is no connection, "" if there is. `seconds`: that it took, None if not measured."""
+    """The result of one attempt to connect. `fault`: why there is no connection, "" if there is. `seconds`: how long it
+    took, None if not measured."""
 
     fault: str = ""
     seconds: float | None = None

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 # The limits of PlasmaCloud's runbook.
 MAX_LATENCY: Final = 0.005
 MIN_BANDWIDTH: Final = 0.85e9
-"""Bits per second that TCP gets out of 1 Gbit/s, with some room."""
+"""Bits per second that TCP gets out of 1 Gbit/s, with some margin."""
 
 WRITES: Final = 1000
 WRITE_SECONDS: Final = 10.0

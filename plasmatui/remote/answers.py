@@ -1,4 +1,4 @@
-"""A question to a node has three outcomes: yes, no, and not known. After the third, the question is asked again."""
+"""A query to a node has three outcomes: yes, no, and unknown. If it is unknown, the query is repeated."""
 
 from __future__ import annotations
 
@@ -38,19 +38,19 @@ def is_silent(ran: Completed) -> bool:
 
 
 def has_gap(ran: Completed) -> bool:
-    """Whether a program, or a question of a `script`, has failed in silence. Some programs say no in this way, so it
-    is believed the second time."""
+    """Whether a program, or a query of a `script`, has failed without any output. Some programs say no in this way, so
+    it is believed the second time."""
     return is_silent(ran) or f"{_BEGIN}\n{_FAILED}\n".encode() in ran.err
 
 
 def script(*questions: str) -> tuple[str, ...]:
-    """Return a program that prints the answers to several questions, with a line `--` between them."""
+    """Return a command that prints the answers to several queries, with a line `--` between them."""
     marked = (f"echo {_BEGIN} >&2; {question} || echo {_FAILED} >&2" for question in questions)
     return ("sh", "-c", "; echo --; ".join(marked))
 
 
 def errors_of(ran: Completed) -> str:
-    """Return what the questions of a `script` have printed as errors."""
+    """Return what the queries of a `script` have printed as errors."""
     return " ".join(line for line in ran.err.decode(errors="replace").splitlines() if line not in (_BEGIN, _FAILED))
 
 
@@ -61,7 +61,7 @@ def is_unanswered(error: CommandError) -> bool:
 
 
 async def until_answered(question: Callable[[], Awaitable[T]]) -> T:
-    """Repeat a question, or an action that may be done twice, while it gets no answer.
+    """Repeat a query, or an action that may be done twice, while it gets no answer.
 
     Raises:
         CommandError: that of the last attempt.

@@ -20,19 +20,20 @@ if TYPE_CHECKING:
 
 
 class Guard(tuple[str, ...]):
-    """A program that decides: if it fails, those after it are not run."""
+    """A program of a batch whose failure stops the batch: those after it are not run."""
 
     __slots__ = ()
 
 
 class Required(Guard):
-    """The same, and its failure is an error."""
+    """A program of a batch whose failure stops the batch, and is an error."""
 
     __slots__ = ()
 
 
 class Question(tuple[str, ...]):
-    """A program that never fails in silence. If it does, that is no answer, and an error."""
+    """A program of a batch that always prints something when it fails. If it does not, that is no answer, and an
+    error."""
 
     __slots__ = ()
 
@@ -40,7 +41,8 @@ class Question(tuple[str, ...]):
 async def ask_batch(
     host: Host, programs: Sequence[Sequence[str]], *, limit: float, sudo: bool | None = None
 ) -> list[Completed]:
-    """Same as `run_batch`, for programs that may run twice: all are repeated while there is no answer."""
+    """Run programs as `run_batch` does, and repeat all of them while there is no answer. They must be safe to run
+    twice."""
 
     async def question() -> list[Completed]:
         results = await run_batch(host, programs, limit=limit, sudo=sudo)
@@ -56,7 +58,7 @@ async def run_batch(
 
     Raises:
         CommandFailedError: one that is `Required` has failed.
-        NoAnswerError: a `Question`, or one that is `Required`, has failed in silence.
+        NoAnswerError: a `Question`, or one that is `Required`, has failed without any output.
         CommandError: as `Host.run`. Any number of them may have run.
     """
     end = f"end-{secrets.token_hex(4)}"  # no journal line or file that is printed can know it

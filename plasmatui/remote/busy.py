@@ -31,13 +31,14 @@ LOCKS: Final = frozenset(
         "/run/nixos/switch-to-configuration.lock",
     )
 )
-"""Held while the system is changed. apt's locks for lists and downloads are not: to break those harms nothing."""
+"""Locks that are held while the system is changed. apt's locks for lists and downloads are not listed: to break those
+harms nothing."""
 
 PID_FILES: Final = ("/run/zypp.pid", "/var/lib/dnf/rpmdb_lock.pid", "/run/yum.pid")
 """zypper, dnf 4 and yum lock by writing their process id. zypper holds rpm's lock only during each single package."""
 
 _OWNS_PID_FILE: Final = re.compile(r"zypp|dnf|yum", re.IGNORECASE)
-"""The id in a stale file may belong to any process now."""
+"""The programs that write those files. The id in a stale file may belong to any process now."""
 
 UPGRADE_UNITS: Final = (
     "apt-daily-upgrade.service",
@@ -47,7 +48,7 @@ UPGRADE_UNITS: Final = (
     "dnf5-automatic.service",
     "transactional-update.service",
 )
-"""They run for one upgrade, and hold a lock only for a part of it. unattended-upgrades.service always runs."""
+"""Units that run for one upgrade, and hold a lock only for a part of it. unattended-upgrades.service always runs."""
 
 # Not --json, which the busctl and lslocks of RHEL 8 and 7 lack.
 _LIST_INHIBITORS: Final = (
@@ -118,7 +119,7 @@ def _command_blockers(output: bytes) -> Iterator[Blocker]:
 
 
 def _inhibitors(output: bytes) -> list[Blocker] | None:
-    """Return those that block a shutdown, or None if this is not logind's whole list."""
+    """Return the inhibitors that block a shutdown, or None if this is not logind's whole list."""
     answer = _INHIBITORS.search(output)
     rows = _INHIBITOR.findall(answer[2]) if answer else []
     if answer is None or len(rows) != int(answer[1]):

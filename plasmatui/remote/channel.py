@@ -25,7 +25,7 @@ TAIL: Final = 8192
 
 @dataclass(frozen=True)
 class Feed:
-    """Input that arrives while a program runs. With `restarts_limit`, the time limit counts from the last piece."""
+    """Input that arrives while a program runs. With `restarts_limit`, the time limit counts from the last chunk."""
 
     pieces: AsyncIterator[bytes]
     restarts_limit: bool = False
@@ -170,7 +170,7 @@ class Running(asyncssh.SSHClientSession[bytes]):
 
 
 class Collected:
-    """Keeps the beginning of standard output and the end of standard error, and counts the bytes left out."""
+    """Keeps the beginning of standard output and the end of standard error, and counts the bytes that are dropped."""
 
     def __init__(self, most: int) -> None:
         self._most = most

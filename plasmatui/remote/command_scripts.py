@@ -28,7 +28,8 @@ MAX_BYTES: Final = 3 * PART_SIZE
 SAVE_LOGIN: Final = """
 unset "$2"; { export -p; echo "umask $(umask)"; } >"$1/environment" && pwd >"$1/directory"
 """
-"""Arguments: the directory, and a variable that the command must not inherit."""
+"""Stores the login's environment and working directory. Arguments: the directory, and a variable that the command must
+not inherit."""
 
 SUPERVISOR: Final = f"""
 cd "${{0%/*}}" || exit

@@ -42,12 +42,12 @@ KEEPALIVE: Final = 15.0
 AT_ONCE: Final = 16
 """Maximum number of handshakes at the same time. More would block the event loop and not be faster."""
 THROUGH_JUMP: Final = 32
-"""Same as `AT_ONCE`, for hosts behind a jump host. It is higher, because hosts that do not answer count as well, until
-they time out."""
+"""Maximum number of connections that are opened through a jump host at the same time. It is higher than `AT_ONCE`,
+because hosts that do not answer count as well, until they time out."""
 COMPARISONS: Final = 4
 """Failed logins in a minute that are tried again with ssh. Each may be one more failure in the server's eyes."""
 COMPARISON_AGE: Final = 300.0
-"""Seconds for which the result is kept."""
+"""Seconds for which the result of such a login is kept."""
 
 _DIFFERENCES: Final = (
     "plasmatui logs in only with key files and the agent, not by GSSAPI, PKCS#11 or a master connection"

@@ -19,7 +19,7 @@ class Why(enum.StrEnum):
 
     REFUSED = "refused"  # the machine answers, sshd does not
     UNREACHABLE = "unreachable"  # no route, no answer to ARP
-    SILENT = "silent"  # nothing came within the limit
+    SILENT = "silent"  # nothing came in time
     DROPPED = "dropped"  # sshd ended the connection before the login
     DENIED = "denied"  # the login was refused
     HOST_KEY = "host-key"  # another host key than the one that is trusted
@@ -39,7 +39,7 @@ class ConnectError(CommandError):
 
 
 class AgentGoneError(ConnectError):
-    """A login was refused, and the SSH agent that had the keys has ended. Another may come, so waits go on."""
+    """A login was refused, and the SSH agent that had the keys has ended. Another may come, so waits continue."""
 
     def __init__(self, where: str, agent: str) -> None:
         super().__init__(

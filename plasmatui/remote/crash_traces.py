@@ -26,7 +26,8 @@ if TYPE_CHECKING:
 FOLDERS: Final = ("/sys/fs/pstore", "/var/lib/systemd/pstore")
 MAX_RECORDS: Final = 48
 MAX_BYTES: Final = 16 * 1024
-"""Of each record, from its end. By default, an oops and its panic are 15 EFI records of under 2 KiB each."""
+"""Bytes to read of each record, from its end. By default, an oops and its panic are 15 EFI records of under 2 KiB
+each."""
 
 DUMP_SECONDS: Final = 30.0
 """The longest time that writing all parts of a dump may take. OVMF without KVM needs a second."""
@@ -53,7 +54,7 @@ class Dump(msgspec.Struct, frozen=True):
 
 
 class Traces(msgspec.Struct, frozen=True):
-    """`uptime`: of the present boot, 0 if it is not known."""
+    """What the end of a node's previous boot has left behind. `uptime`: of the present boot, 0 if it is unknown."""
 
     dump: Dump | None = None
     was_reset_by_watchdog: bool = False
@@ -122,7 +123,8 @@ def _by_file(output: str) -> dict[str, str]:
 
 
 def _last_dump(at: float, headers: Mapping[str, str], ends: Mapping[str, str]) -> Dump | None:
-    """A record that the kernel could not decompress has no header. That of a shutdown has another reason."""
+    """Return the last panic, or else the last oops, joined from its parts. A record that the kernel could not
+    decompress has no header. That of a shutdown has another reason."""
     dumps: dict[tuple[bool, int], dict[int, str]] = {}
     for path, header in headers.items():
         if found := _HEADER.match(header):

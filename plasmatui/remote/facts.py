@@ -59,7 +59,7 @@ Links = dict[str, tuple[float, str]]
 
 
 def sudo_for_reading(host: Host) -> bool | None:
-    """Return the argument `sudo` for a question that is worth asking without root, too. `read_facts` finds it out."""
+    """Return the argument `sudo` for a query that is worth asking without root, too. `read_facts` finds it out."""
     return False if host in _REFUSING else None
 
 
@@ -83,7 +83,7 @@ async def read_facts(host: Host, *, quiet: bool = False) -> tuple[Identity, Syst
 
 
 def facts_of(node: str, ran: Completed) -> tuple[Identity, SystemFacts]:
-    """The same from the result of `FACTS_ARGV`."""
+    """Return the identity and the system from the result of `FACTS_ARGV`."""
     output = ran.out.decode(errors="replace")
     if (found := parse_facts(output, time.time())) is None:
         shown = clean_line(errors_of(ran) or output, 120)
@@ -147,7 +147,7 @@ def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
 
 
 def system_of(init: str) -> str:
-    """Return the system that a resolved path of `init` lies in, or "" if it is not in the Nix store."""
+    """Return the system that contains a resolved path of `init`, or "" if it is not in the Nix store."""
     return init.removesuffix("/init") if re.fullmatch(r"/nix/store/[^/\s]+/init", init) else ""
 
 

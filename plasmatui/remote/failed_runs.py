@@ -59,7 +59,7 @@ _DECODER: Final = msgspec.json.Decoder(_Entry, strict=False)
 
 
 async def read_failed_runs(host: Host, units: Sequence[str], lines: int) -> Journal:
-    """Return so many messages in all, with an equal share for each unit. Raises `CommandError`."""
+    """Return `lines` messages in all, with an equal share for each unit. Raises `CommandError`."""
     reader = JournalReader(host)
     lines = max(1, min(lines, MAX_LINES))
     shown = tuple(units[:lines])
@@ -93,8 +93,8 @@ async def _read_entries(reader: JournalReader, count: int, selection: Sequence[s
 
 
 def _entries_of_run(entries: Iterable[_Entry], run: str) -> Iterator[_Entry]:
-    """The output of a program that exits at once often lacks the id of its run, since journald looks that up too late.
-    It belongs to the same run as the entry before it."""
+    """Yield the entries that belong to a run. The output of a program that exits at once often lacks the id of its run,
+    since journald looks that up too late. It belongs to the same run as the entry before it."""
     current = run
     for entry in entries:
         current = entry.about_run or entry.from_run or current

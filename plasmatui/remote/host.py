@@ -105,7 +105,8 @@ class Host:
         return self._route.host_key if self._route else ""
 
     async def wrapper(self, directory: Path, path: str, later_port: int | None = None) -> None:
-        """Connect, and write an `ssh` for others that goes the same way (`write_wrapper`). Raises as `run`."""
+        """Connect, and write an `ssh` for other programs that takes the same route (`write_wrapper`). Raises as
+        `run`."""
         await until_answered(self.boot_id)
         assert self._route is not None
         self._opener.adopt_agent()
@@ -141,14 +142,14 @@ class Host:
         the program is ended as far as possible.
 
         Args:
-            limit: seconds for the program. Connecting and the wait for a free channel have their own limits.
+            limit: seconds for the program. Connecting and the wait for a free channel have their own timeouts.
             sudo: run it with sudo; None: as the inventory says. Never used if the user is root.
             most: bytes of standard output to keep, from its beginning. Of standard error, the last 64 KiB are kept.
 
         Raises:
             CommandFailedError: with `check`, the status was not 0.
             CommandError: "ssh-refused" or "ssh-hostkey-changed": no connection; "ssh-lost": it broke, and the program
-                may still be running; "ssh-timeout": the limit was reached; "sudo-refused"; "refused": another engine
+                may still be running; "ssh-timeout": the time was up; "sudo-refused"; "refused": another engine
                 has taken the node.
         """
         kept = Collected(most)
@@ -168,8 +169,8 @@ class Host:
         sudo: bool | None = None,
         check: bool = False,
     ) -> Completed:
-        """Same as `run`, but pass the program's output to `output` as it arrives: bytes, and whether they are
-        standard error. The result's `err` holds the last 8 KiB of both. The `input` may come later."""
+        """Run a program as `run` does, but pass the program's output to `output` as it arrives: bytes, and whether they
+        are standard error. The result's `err` holds the last 8 KiB of both. The `input` may come later."""
         kept = Collected(0)
 
         def both(data: bytes, error: bool) -> None:
@@ -183,7 +184,8 @@ class Host:
         return Completed(status, err=running.tail())
 
     async def receive(self, argv: Sequence[str], sink: Sink, *, limit: float, sudo: bool | None = None) -> Completed:
-        """Same as `run`, but pass standard output to `sink`, which is awaited: a slow sink slows the program down.
+        """Run a program as `run` does, but pass standard output to `sink`, which is awaited: a slow sink slows the
+        program down.
 
         Raises: as `run`, and whatever `sink` raises; the program is ended then.
         """
@@ -202,7 +204,7 @@ class Host:
     async def send(
         self, argv: Sequence[str], source: AsyncIterator[bytes], *, limit: float, sudo: bool | None = None
     ) -> Completed:
-        """Same as `run`, but read the input from `source`, as fast as the program accepts it.
+        """Run a program as `run` does, but read the input from `source`, as fast as the program accepts it.
 
         Raises: as `run`, and whatever `source` raises; the program is ended then.
         """
@@ -314,7 +316,7 @@ class Host:
         self._retire()
 
     def disconnect_if_rerouted(self) -> None:
-        """Same as `disconnect`, if this host's address has changed. Keepalives take a minute to notice that."""
+        """Call `disconnect` if this host's address has changed. Keepalives take a minute to notice that."""
         if self._link is None:
             return
         own, peer = map(self._link.connection.get_extra_info, ("sockname", "peername"))
@@ -441,7 +443,8 @@ class Host:
             raise CommandError("ssh-lost", f"{why}; it is unknown whether the program was started there") from error
 
     async def _end(self, link: Link, running: Running, prefix: Sequence[str], mark: str) -> str:
-        """End a program and everything that it started. Return whether this is known to have worked."""
+        """End a program and everything that it started. Return a text that says whether this is known to have
+        worked."""
         running.terminate()
         killer = Running(str(self._target), lambda data, error: None)
         argv = [*prefix, "sh", "-c", _END, "sh", mark, str(_END_TRIES)]

@@ -82,8 +82,8 @@ class Judge(asyncssh.SSHClient):
         self.algorithms = [name for name in (*signed, *plain) if not allowed or name in allowed]
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
-        """Get between asyncssh and its check, because its callbacks show no certificate. That method is no promise of
-        asyncssh's: 2.25 added an argument, and `accepted` does without it."""
+        """Wrap asyncssh's check of the host key, because its callbacks show no certificate. That method is not part of
+        asyncssh's stable API: 2.25 added an argument, and `accepted` does without it."""
         check = getattr(conn, _CHECK, None)
 
         def validate(blob: bytes, *more: object, **named: object) -> asyncssh.SSHKey:

@@ -124,7 +124,8 @@ def _revoked_keys(file: str, _stamp: object) -> frozenset[bytes] | None:
 
 @functools.lru_cache(maxsize=4096)
 def _in_krl(line: str, file: str, _stamp: object) -> bool:
-    """Ask ssh-keygen. This blocks for milliseconds, once for each key: asyncssh cannot await a verdict."""
+    """Ask ssh-keygen whether a revocation list has the key. This blocks for milliseconds, once for each key: asyncssh
+    cannot await a verdict."""
     argv = ("ssh-keygen", "-Q", "-f", file, "/dev/stdin")
     done = subprocess.run(argv, input=f"{line}\n".encode(), capture_output=True, timeout=TIMEOUT)
     if done.returncode and b"REVOKED" not in done.stdout:

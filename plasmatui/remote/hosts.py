@@ -85,7 +85,7 @@ class Hosts:
         return self._host(node, _KEXEC, Pinned(frozenset((Fingerprint(fingerprint),))))
 
     async def offered_by_rescue(self, node: str) -> Fingerprint:
-        """Same as `offered`, where a rescue system would answer."""
+        """Return the host key that a rescue system presents now, as `offered` does for other systems."""
         return await self._opener.offered(await self._opener.resolve(kexec_target(self._inventory, node)))
 
     def initrd(self, node: str, host_key: str, port: int) -> Host:

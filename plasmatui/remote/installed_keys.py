@@ -1,4 +1,5 @@
-"""The host keys of the systems that plasmatui installed. They belong to the site, so they lie beside its inventory.
+"""The host keys of the systems that plasmatui installed. They belong to the site, so they are stored beside its
+inventory.
 
 The engine also keeps them in its state directory, because the site's folder may be read-only, or may be replaced by
 an older copy. Each system's keys have a date, and the newer ones win. A person or version 0.6.0 changes keys without a
@@ -6,8 +7,8 @@ new date, so the engine also notes what the site's file held when it last saw it
 
 Dates and former keys are comments, which OpenSSH and earlier versions ignore:
 
-    #changed NAME SECONDS MARK...
-    NAME TYPE BASE64 MARK...
+    #changed NAME SECONDS HARDWARE_ID...
+    NAME TYPE BASE64 HARDWARE_ID...
     #former NAME TYPE BASE64
 """
 
@@ -86,7 +87,8 @@ class HostKeyFile:
         return frozenset(name for name, entry in self._entries().items() if entry.keys)
 
     def machines(self) -> dict[str, frozenset[str]]:
-        """Return the marks of the machines with keys, by the names that the files have for them. Raises as `keys`."""
+        """Return the hardware ids of the machines with keys, by the names that the files have for them. Raises as
+        `keys`."""
         entries = dict(self._own())
         for name, entry in self._site().items():
             entries.setdefault(name, entry)
@@ -129,7 +131,8 @@ class HostKeyFile:
         await self._change(name, lambda _: ())
 
     async def store(self, *, to_site: bool = True) -> None:
-        """Give each file what only the other one has. A look leaves the site's file alone. Raises as `replace`."""
+        """Give each file what only the other one has. Without `to_site`, as for a read-only query, the site's file is
+        not written. Raises as `replace`."""
         async with self._writing:
             entries = self._entries()
             if entries or self.path.exists():
@@ -137,7 +140,7 @@ class HostKeyFile:
 
     async def follow(self, moves: Mapping[str, str], machines: Mapping[str, Machine]) -> None:
         """Give the engine's keys the new names of their machines. From now on they move only by this method, since the
-        engine knows more of the machines than the marks in the file. Raises as `replace`."""
+        engine knows more of the machines than the hardware ids in the file. Raises as `replace`."""
         async with self._writing:
             self._followed = None
             self._cached = None
@@ -212,7 +215,8 @@ class HostKeyFile:
 
 
 def _is_shared(name: str) -> bool:
-    """The keys of installers, and of machines that have lost their name, stay on this host. Their names have a dot."""
+    """Whether a system's keys go into the site's file. The keys of installers, and of machines that have lost their
+    name, stay on this host. Their names have a dot."""
     return "." not in name
 
 
@@ -286,7 +290,7 @@ def _fits(entry: _Entry, machine: Machine | None) -> bool:
 
 
 def _with_marks(entries: _Entries, machines: Mapping[str, Machine]) -> _Entries:
-    """Return the entries with the marks that their machines have now."""
+    """Return the entries with the hardware ids that their machines have now."""
     marked = {}
     for name, entry in entries.items():
         marks = machines.get(name, Machine()).of("mac", "bmc")

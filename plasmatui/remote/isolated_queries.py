@@ -1,4 +1,4 @@
-"""Ask a node several questions, of which any may hang without costing the answers of the others."""
+"""Run several queries on a node, so that one that hangs does not cost the answers of the others."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 TIMEOUT: Final = 15.0
-"""Seconds for one question."""
+"""Seconds for one query."""
 
 AT_ONCE: Final = 4
-"""Half of a connection's channels: to end a program that hangs takes another one."""
+"""Half of a connection's channels, because ending a program that hangs needs another one."""
 
 
 async def ask_apart(host: Host, programs: Sequence[Sequence[str]]) -> list[Completed | None]:

@@ -97,12 +97,13 @@ class Jump:
 
     @property
     def proxy_command(self) -> str:
-        """The same for any host and port, as a `ProxyCommand`."""
+        """The shell command that reaches any host and port behind the jump host, as a `ProxyCommand`."""
         program, *rest = (part.replace("%", "%%") for part in self.ssh.argv())
         return shlex.join((program, "-W", "[%h]:%p", *rest))
 
     def last_failure(self) -> str:
-        """Return why the jump host last failed to reach a port, "" if that is not known. Only the master is told."""
+        """Return why the jump host last failed to reach a port, "" if that is unknown. Only the master gets that
+        message."""
         found = _OPEN_FAILED.findall(_read_log(self.log)) if self.log else []
         return found[-1].strip() if found else ""
 
@@ -126,7 +127,7 @@ class Jumps:
         """Return a jump host, after a login to it and to those before it if no master is open.
 
         Raises:
-            ConnectError: ssh does not get in.
+            ConnectError: ssh cannot log in.
         """
         proxy = (await self.open(target.via)).command(target.address, target.port) if target.via else ""
         ssh, now = self._ssh(target, proxy), asyncio.get_running_loop().time

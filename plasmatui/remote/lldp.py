@@ -12,7 +12,8 @@ from plasmatui.remote.answers import script
 from plasmatui.text import clean_line
 
 _LIMITED: Final = "timeout 3 {} | head -c 500000"
-"""Neither a daemon that hangs nor a flood of neighbours may cost the other answers of a reading."""
+"""Limits a command's time and output. Neither a daemon that hangs nor a flood of neighbours may cost the other answers
+of a reading."""
 
 LLDP_ARGV: Final = script(
     # networkctl would activate a networkd that is stopped.
@@ -70,7 +71,8 @@ def _from_networkd(text: str) -> Iterator[SwitchPort]:
 
 
 def _from_table(text: str) -> Iterator[SwitchPort]:
-    """networkctl escapes all but printable ASCII, so each cell begins below its heading."""
+    """Parse the table of `networkctl lldp`. networkctl escapes all but printable ASCII, so each cell begins below its
+    heading."""
     header, *rows = text.partition("\n\n")[0].splitlines()
     starts = [header.index(column) for column in _COLUMNS]
     for row in rows:

@@ -85,7 +85,8 @@ async def keys_of(target: Target) -> AsyncIterator[list[asyncssh.SSHKeyPair]]:
 
 
 def _ordered(target: Target, held: dict[bytes, asyncssh.SSHKeyPair]) -> list[asyncssh.SSHKeyPair]:
-    """Certificates, the inventory's key, named keys that the agent has, the agent's others, and the other files."""
+    """Return the keys in this order: certificates, the inventory's key, named keys that the agent has, the agent's
+    others, and the other files."""
     identities = _identities(target)
     if target.key and identities[0].private is None and identities[0].public not in held:
         raise _unusable(target, identities[0])

@@ -27,7 +27,7 @@ UNIT: Final = "plasmatui-run.service"
 """All commands have this name, so systemd never runs two at once."""
 
 UNITS: Final = "plasmatui-run*"
-"""That unit, and the scope with the command's processes."""
+"""Matches that unit, and the scope with the command's processes."""
 
 TIMEOUT: Final = 60.0
 NAMED_CHILDREN: Final = 5
@@ -60,7 +60,7 @@ class Output:
     Attributes:
         unfinished: a line that has no end yet, such as a progress bar. The next reading has it again.
         missed: bytes before `lines` that the node no longer has.
-        position: where the next reading goes on.
+        position: where the next reading continues.
     """
 
     lines: tuple[str, ...] = ()
@@ -71,8 +71,8 @@ class Output:
 
 @dataclass(frozen=True)
 class Reading:
-    """`children`: the processes that remain after the command itself has ended with `status`. `is_cut`: the node could
-    not store the end of the output."""
+    """The state and the new output of a command. `children`: the processes that remain after the command itself has
+    ended with `status`. `is_cut`: the node could not store the end of the output."""
 
     state: State
     status: int = 0
@@ -159,7 +159,7 @@ class NodeCommand:
             await run_batch(host, programs, limit=TIMEOUT)
 
     async def read(self, host: Host, position: int = FIRST_POSITION) -> Reading:
-        """Raises `CommandError`."""
+        """Return the command's state, and its output from `position` on. Raises `CommandError`."""
         directory = self._directory
         exists = ("sh", "-c", 'test -e "$1" && echo yes || echo no', "sh")
         programs = (
@@ -186,5 +186,5 @@ class NodeCommand:
         return Reading(state, int(status.out) if has_status else 0, output, children, cut.out.strip() == b"yes")
 
     async def release(self, host: Host) -> None:
-        """Let the command count as ended although its children run on. Raises `CommandError`."""
+        """Let the command count as ended although its children keep running. Raises `CommandError`."""
         await ask_batch(host, (Required(("touch", f"{self._directory}/released")),), limit=TIMEOUT)

@@ -44,7 +44,7 @@ async def read_source(host: Host, address: str) -> IPv4Address | None:
 async def read_sources(
     inventory: Inventory, nodes: Iterable[str], host_of: Callable[[str], Host]
 ) -> dict[str, IPv4Address]:
-    """Same as `read_source`, for the services of those nodes that answer in time."""
+    """Return `read_source` for the services of each node that answers in time."""
 
     async def read(node: str) -> IPv4Address | None:
         try:

@@ -1,4 +1,4 @@
-"""Passes a program's output on at the receiver's pace, so that gigabytes pass without being buffered."""
+"""Passes a program's output on only as fast as the receiver takes it, so that gigabytes pass without being buffered."""
 
 from __future__ import annotations
 

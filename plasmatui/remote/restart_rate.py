@@ -1,4 +1,5 @@
-"""Has a unit that was steady begun to restart every few seconds? Monitoring and the health gate both ask here. Pure.
+"""Detects that a unit that was steady has begun to restart every few seconds. Monitoring and the health gate both use
+this. Pure.
 
 How its runs end does not matter: a pipe in a start script hides the status, and the journal may not keep it.
 """
@@ -61,7 +62,7 @@ class Pace:
         self._series: dict[str, int] = {}
 
     def observe(self, units: Units, steady: Mapping[str, int]) -> None:
-        """`steady`: the `steady_runs` of the node's past."""
+        """Take a new reading. `steady`: the `steady_runs` of the node's past."""
         restarts = restarts_between(self.last, units)
         series = {}
         for name, seconds in steady.items():
@@ -81,7 +82,8 @@ class Pace:
         self.worse = frozenset(name for name, count in series.items() if count >= LOOP_RESTARTS)
 
     def _interval(self, units: Units, unit: Unit, count: int) -> float:
-        """Return the most seconds that can have lain between a unit's last `count` restarts, on average."""
+        """Return the longest time, in seconds, that can have passed between a unit's last `count` restarts, on
+        average."""
         last = self.last
         earlier = units.earlier_state(unit, last)
         if last is None or earlier is None:

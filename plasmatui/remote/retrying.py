@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 async def ask(host: Host, argv: Sequence[str], *, limit: float, check: bool = False, **options: Any) -> Completed:
-    """Same as `Host.run`, for a program that may run twice."""
+    """Run a program as `Host.run` does, and repeat it while it gives no answer. It must be safe to run twice."""
 
     async def question() -> Completed:
         if has_gap(ran := await host.run(argv, limit=limit, **options)):

@@ -50,7 +50,8 @@ class Watchdog:
 
 @dataclass(frozen=True)
 class SelfRestart:
-    """`panic`: seconds from a panic to the restart. With 0 the kernel waits for ever, and below 0 not at all."""
+    """What a kernel does after a panic or a hang. `panic`: seconds from a panic to the restart. With 0 the kernel waits
+    for ever, and below 0 not at all."""
 
     panic: int
     has_crash_kernel: bool = False
@@ -58,7 +59,7 @@ class SelfRestart:
 
 
 async def ask_self_restart(host: Host) -> SelfRestart | None:
-    """Return None if the node does not say. Raises `CommandError`."""
+    """Return a node's settings, or None if it does not report them. Raises `CommandError`."""
     (done,) = await ask_apart(host, (SETTINGS_ARGV,))
     return parse_self_restart(output_of(done))
 

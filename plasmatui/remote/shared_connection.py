@@ -14,7 +14,7 @@ from plasmatui.remote.channel import CLOSE_LIMIT, Running
 from plasmatui.remote.connecting import Opened
 
 CHANNEL_LIMIT: Final = 60.0
-"""Seconds to wait for a free channel, or the program's own limit if that is longer."""
+"""Seconds to wait for a free channel, or the program's own timeout if that is longer."""
 
 
 class Link:
@@ -57,7 +57,7 @@ class Link:
             self._close_if_idle()
 
     async def run_in_background(self, command: str, running: Running, first_input: bytes) -> None:
-        """See `Host.run_in_background`."""
+        """Run a program that gives way to others; see `Host.run_in_background`."""
         self._background.add(running)
         try:
             with contextlib.suppress(asyncssh.Error, OSError):

@@ -17,7 +17,8 @@ whereas systemd reaches shutdown.target also without logind."""
 
 _JOURNAL: Final = ("journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=1")
 _INFORMATIONAL: Final = ("_PID=1", "PRIORITY=6")
-"""A journal that lacks systemd's messages of this level has also dropped the one that ends a shutdown."""
+"""Selects systemd's informational messages. A journal that lacks systemd's messages of this level has also dropped the
+one that ends a shutdown."""
 
 _PERSISTENT: Final = "/var/log/journal"
 FILE_SYSTEM_ARGV: Final = ("findmnt", "--noheadings", "--output=FSTYPE,FSROOT", "--target", _PERSISTENT)
@@ -43,7 +44,8 @@ def last_entry_argv(boot_id: str) -> tuple[str, ...]:
 
 
 async def ask_shutdown(host: Host, boot_id: str) -> Shutdown:
-    """Raises `CommandError` if the connection fails."""
+    """Return whether the journal shows a shutdown at the end of a boot. Raises `CommandError` if the connection
+    fails."""
     boot = _of_boot(boot_id)
     if boot is None:
         return Shutdown.UNKNOWN

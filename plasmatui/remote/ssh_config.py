@@ -42,7 +42,7 @@ _MORE_TRUST: Final = {
     "NoHostAuthenticationForLocalhost": ("true", "yes"),
     "GSSAPIKeyExchange": ("true", "yes"),
 }
-"""Settings with which ssh trusts a host whose key is not known. We do not."""
+"""Settings with which ssh trusts a host whose key is unknown. We do not."""
 _INCLUDE: Final = re.compile(r"(?im)^[ \t]*include[ \t=]+(.*)")
 _USUAL_KNOWN_HOSTS: Final = re.compile(r"(?:/\.ssh/|^/etc/ssh/ssh_)known_hosts$|^/dev/null$")
 _VARIABLE: Final = re.compile(r"\$\{(\w+)\}")
@@ -236,7 +236,7 @@ def expand(text: str, tokens: Mapping[str, str]) -> str:
 
 
 def expand_path(text: str, tokens: Mapping[str, str]) -> str:
-    """As `expand`, and replace `~` and `${VARIABLE}`."""
+    """Replace the tokens as `expand` does, and also `~` and `${VARIABLE}`."""
     return _VARIABLE.sub(lambda name: os.environ.get(name[1], ""), expand(os.path.expanduser(text), tokens))
 
 

@@ -81,5 +81,5 @@ def _options(route: Route, known_hosts: Path) -> list[tuple[str, str]]:
 
 
 def _write(path: Path, lines: Sequence[str], mode: int = 0o600) -> None:
-    """Replace a file at once: an earlier program may still read it."""
+    """Replace a file atomically: an earlier program may still read it."""
     write_atomic(path, "".join(f"{line}\n" for line in lines).encode(), mode, durable=False)

@@ -7,13 +7,13 @@ from typing import Final
 from plasmatui.text import clean_line, decode
 
 _WARNINGS: Final = ("unable to resolve host", "setrlimit(")
-"""In lines that sudo prints before it runs the program all the same."""
+"""Phrases in lines that sudo prints although it then runs the program."""
 _KNOWN: Final = ("sudo", "sudo-rs", "doas")
 _REFUSES: Final = (*(f"{name}: " for name in _KNOWN), "Sorry, user ")
 
 
 def sudo_prefix(sudo: bool | str) -> tuple[str, ...]:
-    """Return the words before a command for the inventory's `sudo`. The known programs are told never to ask."""
+    """Return the arguments before a command for the inventory's `sudo`. The known programs are told never to ask."""
     words = sudo.split() if isinstance(sudo, str) else ["sudo"]
     return (*words, "-n", "--") if words[-1].rpartition("/")[2] in _KNOWN else tuple(words)
 

@@ -74,7 +74,7 @@ class Target:
 
 
 def known_as(node: str, role: Role) -> str:
-    """See `Target.known_as`."""
+    """Return a system's name in the engine's host-key file; see `Target.known_as`."""
     return node if role is Role.SYSTEM else f"{node}.installer"
 
 

@@ -1,4 +1,4 @@
-"""Tell a unit that crashes from one that is meant to end and start again. Monitoring and the health gate both ask here.
+"""Tell a unit that crashes from one that is meant to end and start again. Monitoring and the health gate both use this.
 
 systemd's `NRestarts` counts both kinds. Only the journal has the result of each run.
 """
@@ -24,7 +24,8 @@ SD_MESSAGE_UNIT_FAILURE_RESULT in sd-messages.h."""
 
 LOOP_RESTARTS: Final = 3
 STABLE: Final = 600.0
-"""Crashes in a row make a loop if there are that many, and the unit has not run for `STABLE` seconds between them."""
+"""Crashes in a row make a loop if there are `LOOP_RESTARTS` of them, and the unit has not run for this many seconds
+between them."""
 
 MAX_UNITS: Final = 64
 _MAX_RUNS: Final = 10
@@ -36,11 +37,11 @@ _SERIAL_GETTY: Final = re.compile(r"serial-getty@(\w+)\.service", re.ASCII)
 
 @dataclass(frozen=True)
 class Endings:
-    """How a unit's last runs have ended. If neither attribute is set, that is not known.
+    """How a unit's last runs have ended. If neither attribute is set, that is unknown.
 
     Attributes:
-        crashes: how many have ended badly since the last good one.
-        has_good_run: one has ended well, so any crashes before it are over.
+        crashes: how many have failed since the last good one.
+        has_good_run: one has succeeded, so any crashes before it are over.
     """
 
     crashes: int = 0
@@ -63,7 +64,7 @@ def restarts_between(earlier: Units | None, units: Units) -> dict[str, int]:
 
 
 def endings_of(unit: Unit, runs: int, journal: str, since: float = 0.0) -> Endings:
-    """Judge a unit's last `runs` runs.
+    """Return how a unit's last `runs` runs have ended.
 
     Args:
         journal: its last messages about the end of a run, as JSON lines, the oldest first.
@@ -112,7 +113,8 @@ def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
 async def ask_endings(
     host: Host, units: Units, restarts: Mapping[str, int], earlier: Units | None = None
 ) -> dict[str, Endings]:
-    """Return how the runs before so many restarts since an `earlier` reading have ended. Raises `CommandError`."""
+    """Return how the runs have ended that led to each unit's `restarts` since an `earlier` reading. Raises
+    `CommandError`."""
     names = sorted(restarts)[:MAX_UNITS]
     answers = await ask_apart(host, [_journal_argv(name, restarts[name]) for name in names]) if names else []
     journals = dict(zip(names, map(output_of, answers), strict=True))
@@ -137,7 +139,8 @@ async def ask_crash_loops(host: Host, units: Units) -> set[str]:
 
 
 async def without_idle_gettys(host: Host, units: Units) -> Units:
-    """Leave out each getty that ends only because the machine lacks its serial port. Raises `CommandError`.
+    """Return the units without each getty that ends only because the machine lacks its serial port. Raises
+    `CommandError`.
 
     `console=ttyS0` starts one on any machine. NixOS's unit counts its end as a failure, unlike systemd's own.
     """

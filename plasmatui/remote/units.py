@@ -46,15 +46,21 @@ _OF_SESSIONS: Final = re.compile(
 
 @dataclass(frozen=True)
 class Unit:
-    """A unit that systemd has loaded. `restarts`: how often systemd has restarted it by itself. `run`: an id
-    that changes at each start. `id`: its main name. `restart_policy`: its `Restart=`.
-    `has_runtime_limit`: `RuntimeMaxSec=` ends each of its runs after a while.
-    `may_request_restart`: `RestartForceExitStatus=` lets it ask for a restart, whatever `Restart=` says.
-    `has_started`: its last run has become active.
-    `began`: when its last run began, in seconds after the kernel's start, or 0 if that is not known.
-    `was_told_to_stop`: systemd has ended its last run, as opposed to its main process exiting first.
-    `ending`: how its last run has failed, such as "exit status 1".
-    `has_timer`: a timer starts it."""
+    """A unit that systemd has loaded.
+
+    Attributes:
+        restarts: how often systemd has restarted it by itself.
+        run: an id that changes at each start.
+        id: its main name.
+        restart_policy: its `Restart=`.
+        has_runtime_limit: `RuntimeMaxSec=` ends each of its runs after a while.
+        may_request_restart: `RestartForceExitStatus=` lets it ask for a restart, whatever `Restart=` says.
+        has_started: its last run has become active.
+        began: when its last run began, in seconds after the kernel's start, or 0 if that is unknown.
+        was_told_to_stop: systemd has ended its last run, as opposed to its main process exiting first.
+        ending: how its last run has failed, such as "exit status 1".
+        has_timer: a timer starts it.
+    """
 
     active: str
     sub: str = ""
@@ -72,25 +78,26 @@ class Unit:
     has_timer: bool = False
 
     def is_planned_end(self, result: object) -> bool:
-        """systemd calls the end at `RuntimeMaxSec=` a timeout. A unit whose start times out is never active."""
+        """Whether a run with this result has only reached its planned end. systemd calls the end at `RuntimeMaxSec=` a
+        timeout. A unit whose start times out is never active."""
         return result == "timeout" and self.has_runtime_limit and (self.active == "active" or self.has_started)
 
     @property
     def is_stopped(self) -> bool:
-        """It is down without a crash. After `systemctl stop`, systemd still says "failed" if the program exits with
-        an error, as Java does with 143, or has to be killed."""
+        """Whether it is down without a crash. After `systemctl stop`, systemd still says "failed" if the program exits
+        with an error, as Java does with 143, or has to be killed."""
         if self.active != "failed":
             return self.active == "inactive"
         return self.was_told_to_stop and self.result in _UNCLEAN_STOPS and not self.is_planned_end(self.result)
 
     @property
     def waits_to_restart(self) -> bool:
-        """It has ended, and `Restart=` will start it again. systemd calls that "activating", never "failed"."""
+        """Whether it has ended, and `Restart=` will start it again. systemd calls that "activating", never "failed"."""
         return self.sub.startswith(_WAITS_TO_RESTART)
 
     @property
     def crashed(self) -> bool:
-        """It waits to restart after a failure, unlike a job that is meant to end and run again."""
+        """Whether it waits to restart after a failure, unlike a job that is meant to end and run again."""
         return self.waits_to_restart and self.result != "success" and not self.is_planned_end(self.result)
 
 
@@ -102,7 +109,7 @@ class Units:
         booting: the jobs of the boot have not all ended; sshd answers long before that.
         loaded: all services, and the units that were asked for, under each of their names.
         stopping: the system is shutting down.
-        uptime: seconds after the kernel's start, or 0 if they are not known.
+        uptime: seconds after the kernel's start, or 0 if they are unknown.
     """
 
     booting: bool = False
@@ -113,7 +120,8 @@ class Units:
 
     @property
     def waits_for_passphrase(self) -> bool:
-        """Its services have started, and an optional disk keeps the boot unfinished until a person unlocks it."""
+        """Whether its services have started, and an optional disk keeps the boot unfinished until a person unlocks
+        it."""
         target = self.loaded.get(_MULTI_USER)
         starting = (name for name, unit in self.loaded.items() if unit.active == "activating")
         is_unlocking = any(name.startswith("systemd-cryptsetup@") for name in starting)
@@ -124,7 +132,7 @@ class Units:
         return self.loaded.get(name if _SUFFIX.search(name) else f"{name}.service")
 
     def age_of(self, unit: Unit) -> float | None:
-        """Return the seconds since a unit's last run began, or None if they are not known."""
+        """Return the seconds since a unit's last run began, or None if they are unknown."""
         # A container may have an uptime of its own, whereas systemd uses the clock of the host.
         return self.uptime - unit.began if 0 < unit.began <= self.uptime else None
 
@@ -154,7 +162,8 @@ def parse_failed(output: bytes) -> tuple[str, ...]:
 
 
 def units_argv(wanted: Iterable[str]) -> tuple[str, ...]:
-    """Print what `parse_units` reads. `wanted` are named, because a pattern matches only units in memory."""
+    """Return the command that prints what `parse_units` reads. `wanted` are named, because a pattern matches only units
+    in memory."""
     show = ("systemctl", "show", f"--property={_PROPERTIES}", "--", "*.service", _MULTI_USER, *wanted)
     parts = ("systemctl is-system-running", shlex.join(FAILED_ARGV), shlex.join(show))
     # The uptime comes last, so that no unit is younger. The exit status stays that of systemctl.
@@ -199,8 +208,8 @@ def _has_started(values: Mapping[str, str]) -> bool:
 
 
 def _was_told_to_stop(values: Mapping[str, str]) -> bool:
-    """In a crash, the main process exits while the unit is active. In a stop, the unit leaves that state first. The
-    process of a oneshot unit has exited before the unit becomes active."""
+    """Whether systemd has ended the unit's last run. In a crash, the main process exits while the unit is active. In a
+    stop, the unit leaves that state first. The process of a oneshot unit has exited before the unit becomes active."""
     became_active, left_active = _timestamp(values, "ActiveEnter"), _timestamp(values, "ActiveExit")
     if not 0 < _timestamp(values, "InactiveExit") <= became_active <= left_active:
         return False  # its last start has failed, so these times belong to an earlier run
@@ -209,7 +218,8 @@ def _was_told_to_stop(values: Mapping[str, str]) -> bool:
 
 
 def _ending(values: Mapping[str, str]) -> str:
-    """The main process has no status if an `ExecStartPre=` has failed. `ExecMainCode` is the si_code of waitid(2)."""
+    """Return how the last run has failed, or "". The main process has no status if an `ExecStartPre=` has failed.
+    `ExecMainCode` is the si_code of waitid(2)."""
     result, status = clean_line(values.get("Result", ""), 40), values.get("ExecMainStatus", "")[:3]
     if result in ("", "success"):
         return ""
@@ -220,8 +230,8 @@ def _ending(values: Mapping[str, str]) -> str:
 
 
 def _began(values: Mapping[str, str]) -> float:
-    """A unit also leaves the inactive state when it begins to wait for its restart. It has no main process until its
-    `ExecStartPre=` has ended."""
+    """Return when the last run began. A unit also leaves the inactive state when it begins to wait for its restart. It
+    has no main process until its `ExecStartPre=` has ended."""
     left_inactive = _timestamp(values, "InactiveExit")
     if values.get("SubState", "").startswith(_WAITS_TO_RESTART):
         return _timestamp(values, "ExecMainStart") or left_inactive

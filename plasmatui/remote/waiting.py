@@ -62,7 +62,7 @@ async def wait_up(host: Asked, limit: float, other_than: str, on_try: OnTry | No
         limit: seconds for the whole wait. other_than: a boot id to ignore, from before a reboot.
 
     Raises:
-        CommandError: the limit was reached; id and reason are those of the last attempt.
+        CommandError: the time was up; id and reason are those of the last attempt.
     """
     tries = _Tries(limit, on_try)
     same_boot = False
@@ -93,7 +93,7 @@ async def wait_down(host: Asked, limit: float, on_try: OnTry | None) -> str:
         what shows it, in one line.
 
     Raises:
-        CommandError: id "ssh-timeout": it still answers at the limit.
+        CommandError: id "ssh-timeout": it still answers when the time is up.
     """
     tries = _Tries(limit, on_try)
     before = ""
@@ -113,7 +113,7 @@ async def wait_down(host: Asked, limit: float, on_try: OnTry | None) -> str:
             raise
         except CommandError as error:
             failure = error
-            if not isinstance(error, CommandFailedError):  # lost or silent: a new connection shows whether it is down
+            if not isinstance(error, CommandFailedError):  # lost or no answer: a new connection shows if it is down
                 await host.drop()
         except TimeoutError:
             failure = tries.last or CommandError("ssh-timeout", f"{host.node} still answers")

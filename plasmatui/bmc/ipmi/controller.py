@@ -30,13 +30,13 @@ from plasmatui.trace import traced
 from plasmatui.trace.recording import Record
 
 COMMAND_LIMIT: Final = 6.0
-"""Seconds for one command with its retransmissions, unless the inventory sets `timeout`. Silence is not final: the
+"""Seconds for one command with its retransmissions, unless the inventory sets `timeout`. A timeout is not final: the
 session is kept, and `retries.py` decides what is sent again."""
 SESSION_TIMEOUT: Final = 63.0
-"""Seconds of silence after which a BMC has ended a session (IPMI 2.0, section 6.12.15: 60 s, give or take 3). Until
-then it may only be away: a BMC that shares the machine's network port loses its link at each reset."""
+"""Seconds without a packet after which a BMC has ended a session (IPMI 2.0, section 6.12.15: 60 s, give or take 3).
+Until then it may only be away: a BMC that shares the machine's network port loses its link at each reset."""
 PROBE_LIMIT: Final = 2.5
-"""Seconds that a silent session gets to answer once a new login has shown that the BMC is there."""
+"""Seconds that an unresponsive session gets to answer once a new login has shown that the BMC is there."""
 LOOKUP_LIMIT: Final = 5.0
 CLOSE_LIMIT: Final = 3.0
 ADDRESSES_TRIED: Final = 2
@@ -138,8 +138,8 @@ class IpmiController(IpmiRequests):
                     self._leftover.remember(session)
 
     async def _ensure(self) -> Session:
-        """Return a session that works. One that has become silent is kept, with its console, until a new login works
-        and it still does not answer."""
+        """Return a session that works. One that has stopped answering is kept, with its console, until a new login
+        works and it still does not answer."""
         old = self.session
         if old is not None and old.heard_at > self._silent_at:
             return old

@@ -32,9 +32,11 @@ from plasmatui.text import clean_line
 from plasmatui.trace import surprises
 
 THREADS: Final = 32
-"""Readings at the same time. They mostly wait for their BMCs; with few threads, some slow BMCs delay all others."""
+"""Number of readings that may run at the same time. They mostly wait for their BMCs; with few threads, some slow BMCs
+delay all others."""
 HELPER_LIMIT: Final = 90.0
-"""Seconds for one complete reading, from its turn on. A large SDR takes half a minute on a slow BMC."""
+"""Seconds for one complete reading, counted from when it gets a thread. A large SDR takes half a minute on a slow
+BMC."""
 COMMANDS: Final = 8192
 """Maximum commands for one reading: twice what a long event log or the largest real SDR or FRU needs in small
 pieces."""
@@ -69,7 +71,8 @@ _DRIVE_BAY: Final = 0x0D
 _FAULT_NAME: Final = re.compile(r"(?<![a-z])(?:fault|fail|failed|failure)(?![a-z])", re.IGNORECASE)
 
 _HEALTH: Final = {Health.Failed: "failed", Health.Critical: "critical", Health.Warning: "warning"}
-"""Worst first. pyghmi sets a bit for each threshold that is crossed, so a fan that stands still has all three."""
+"""Our word for each of pyghmi's health bits. Worst first. pyghmi sets a bit for each threshold that is crossed, so a
+fan that stands still has all three."""
 _SEVERITY: Final = {Health.Ok: "ok", Health.Warning: "warning", Health.Critical: "critical", Health.Failed: "critical"}
 
 T = TypeVar("T")

@@ -114,7 +114,7 @@ class Logon:
         return packets.plain(packets.OPEN, head + struct.pack("<I", self._client_id) + records)
 
     def again(self, heard: bool) -> bytes:
-        """Return what to send after a silence. `heard`: this BMC has answered before."""
+        """Return what to send when no answer came. `heard`: this BMC has answered before."""
         if not self.opening:
             return self.open()
         self._openings += 1

@@ -88,7 +88,7 @@ class EventLog:
         self._records: list[bytes] = []
 
     async def records(self) -> list[bytes]:
-        """Return no records if the BMC has no log, or does not show it.
+        """Return the records, or none if the BMC has no log or does not show it.
 
         Raises:
             BmcError: only a part could be read, which would hide the newest records.
@@ -127,5 +127,5 @@ class EventLog:
 
 
 def _entry_request(number: int) -> bytes:
-    """A whole record needs no reservation (section 31.5)."""
+    """Return the data of Get SEL Entry for a whole record, which needs no reservation (section 31.5)."""
     return struct.pack("<HHBB", 0, number, 0, _WHOLE_RECORD)

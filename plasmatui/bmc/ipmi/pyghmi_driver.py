@@ -1,4 +1,5 @@
-"""`driver: pyghmi`: IPMI with the login, packets and console of pyghmi, which has years on real hardware."""
+"""The driver `pyghmi`: IPMI with the login, packets and console of pyghmi, which has been used on real hardware for
+years."""
 
 from __future__ import annotations
 
@@ -55,7 +56,8 @@ class PyghmiController(IpmiRequests):
         bridge: dict[str, int] | None = None,
         repeat: float = math.inf,
     ) -> Reply:
-        """As `IpmiRequests.command`. With `repeat` it is sent once: pyghmi would repeat it for many seconds."""
+        """Send one command, as `IpmiRequests.command` does. With `repeat` it is sent only once: pyghmi would repeat it
+        for many seconds."""
         request = {"netfn": netfn, "command": command, "data": data.hex(), "lun": lun, "bridge": bridge}
         with traced.ipmi(self.target.node, netfn, command, data) as record:
             answer = await self._ask({"do": "command", **request, "retry": repeat == math.inf})
@@ -101,7 +103,7 @@ class PyghmiController(IpmiRequests):
                 await self._ask({"do": "close"})
 
     async def _ask(self, request: dict[str, object] | None) -> dict[str, Any]:
-        """Log in if needed, and return the answer. The exchange goes on if the caller is cancelled, so that the next
+        """Log in if needed, and return the answer. The exchange continues if the caller is cancelled, so that the next
         request does not get its answer."""
         async with self._lock:
             if self._asking is not None:

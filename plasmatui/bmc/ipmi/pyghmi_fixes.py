@@ -1,4 +1,4 @@
-"""What is replaced in pyghmi's decoders of sensor, event and FRU records.
+"""Replaces faulty parts of pyghmi's decoders of sensor, event and FRU records.
 
 This uses private parts, so `install` checks every part that is used. Any version that has them is tried.
 """

@@ -110,8 +110,8 @@ def _requests(idle: Callable[[], float]) -> Iterator[dict[str, Any]]:
 
 
 def _wake_regularly() -> None:
-    """pyghmi sleeps through an answer that comes before it waits, until it would retransmit: for an order, never.
-    This is the one use of a private part of pyghmi."""
+    """Limit how long pyghmi waits. It sleeps through an answer that comes before it waits, until it would retransmit:
+    for a power command, never. This is the one use of a private part of pyghmi."""
     wait = session._io_wait
     session._io_wait = lambda timeout, *more, **named: wait(min(timeout, IDLE_WAIT), *more, **named)
 

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 PORT: Final = 623
 ORDER_REPEAT: Final = 1.5
-"""Seconds during which a power order is sent again if a packet was lost. The BMC may carry out each copy. During the
+"""Seconds during which a power command is sent again if a packet was lost. The BMC may carry out each copy. During the
 short "off" of a cycle, or at the start of a reset, that changes nothing, but later it would restart a booting
 machine."""
 LONGEST_USER, LONGEST_PASSWORD = 16, 20  # IPMI 2.0, sections 13.28 and 22.30
@@ -62,7 +62,7 @@ _CONTROLS: Final = {
 }
 _NOT_NOW: Final = 0xD5
 _NOT_OFFERED: Final = (INVALID_FIELD, 0xC9)
-"""Codes for an unknown order number: only off, on and reset are mandatory (IPMI 2.0, table 28-4)."""
+"""Completion codes for an unknown chassis control: only off, on and reset are mandatory (IPMI 2.0, table 28-4)."""
 
 
 class IpmiRequests(ABC):
@@ -161,7 +161,7 @@ class IpmiRequests(ABC):
         number, name = _CONTROLS[action]
         reply = await self.command(CHASSIS, _CONTROL, bytes([number]), repeat=ORDER_REPEAT)
         if reply.code == _NOT_NOW and reply.again:
-            return ""  # the answer was lost, and the first order has already taken effect
+            return ""  # the answer was lost, and the first command has already taken effect
         goal = {PowerAction.ON: Power.ON, PowerAction.OFF: Power.OFF}.get(action)
         if reply.code == _NOT_NOW and goal is not None and await self.power() is goal:
             return ""  # some BMCs refuse the state that the machine has (ironic, bug 1718794)
@@ -219,7 +219,7 @@ class IpmiRequests(ABC):
 
     async def _decoders(self) -> Helpers:
         """Return what reads sensors, event log and hardware. It is loaded on first use: pyghmi's modules take a tenth
-        of a second and 6 MB, and an engine that watches power and consoles needs none of them."""
+        of a second and 6 MB, and an engine that monitors power and consoles needs none of them."""
         if self._helpers is None:
             module = await asyncio.to_thread(importlib.import_module, "plasmatui.bmc.ipmi.decoders")
             self._helpers = self._helpers or module.Helpers(self)

@@ -37,7 +37,7 @@ _FIRST_WAIT, _RAKP_WAIT, _WAIT_GROWTH = 0.5, 1.5, 1.4
 """Seconds until the first repetition (at random up to twice as long), the same for RAKP, which takes a small BMC a
 second, and the factor for each further one."""
 _PROBE_WAIT: Final = 0.35
-"""Seconds between two tests whether an order was lost."""
+"""Seconds between two tests whether a power command was lost."""
 _SPARE: Final = 1.5
 """Factor for the wait during the login, relative to the BMC's last response time. A BMC that needs seconds per
 answer would otherwise get a new request before it can reply, and each request invalidates the one before."""

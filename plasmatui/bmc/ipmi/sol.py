@@ -355,7 +355,8 @@ class SolConsole:
         return session is not None and owner == session.id
 
     def _watch_owner(self) -> None:
-        """Check while the console is silent whether another client has taken it over: the BMC does not report that."""
+        """Check while the console has no output whether another client has taken it over: the BMC does not report
+        that."""
         loop = asyncio.get_running_loop()
         left = self._heard + OWNER_CHECK - loop.time()
         if left > 0:

@@ -17,7 +17,7 @@ PLAIN: Final = "without encryption: everybody on the way can read what is typed"
 _IDLE, _INTERVAL, _PROBES = 60, 10, 3
 """Seconds before the first TCP keepalive probe, seconds between probes, and their number. They detect a dead server."""
 _PAUSE: Final = 0.05
-"""Most seconds for which the kernel collects a busy console's bytes. A read for each packet costs far more."""
+"""Maximum seconds for which the kernel collects a busy console's bytes. A read for each packet costs far more."""
 _ECHO, _FLOOD = 32, 16_384
 """No pause follows so few bytes that they may be the echo of a key, or so many that the sender would have to wait."""
 

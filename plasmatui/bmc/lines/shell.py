@@ -21,7 +21,7 @@ PROMPT_LIMIT: Final = 8.0
 STARTED: Final = 2.0
 """Seconds after a command during which a prompt means that the command failed. Some BMCs print nothing on success."""
 FALLEN: Final = 1.0
-"""Seconds of silence after a prompt before the console counts as left."""
+"""Seconds without output after a prompt, after which the BMC counts as having left the console."""
 _TYPING: Final = 0.005
 """Seconds between two characters: some command lines lose faster input."""
 _ANY_PROMPT: Final = re.compile(rb"[>#$%:\]] ?\Z")
@@ -174,7 +174,7 @@ class _ShellConsole:
             raise BmcError("sol-in-use" if held else "console-silent", message)
 
     async def _enter(self, command: str, prompts: tuple[re.Pattern[bytes], ...], limit: float = PROMPT_LIMIT) -> str:
-        """Type a command. Return its output up to the next prompt, or "" if no prompt came within the limit."""
+        """Type a command. Return its output up to the next prompt, or "" if no prompt came in time."""
         self._said = b""
         for byte in f"{command}\r".encode():
             self._write(bytes([byte]))
@@ -185,7 +185,7 @@ class _ShellConsole:
         return f"{command}: {clean_line(' '.join(lines), 200).strip() or 'it did not open'}"
 
     async def _prompt(self, limit: float, prompts: tuple[re.Pattern[bytes], ...]) -> bool:
-        """Whether one of the prompts appeared within the limit."""
+        """Whether one of the prompts appeared in time."""
         try:
             async with asyncio.timeout(limit):
                 while not any(prompt.search(self._said) for prompt in prompts):

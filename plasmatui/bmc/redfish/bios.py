@@ -26,7 +26,8 @@ _STATES: Final = {True: "Enabled", False: "Disabled"}
 
 
 async def read(http: RedfishHttp, system: parse.System, *, versions: bool) -> Bios:
-    """Return what the BMC has. `versions`: also the firmware inventory, which may take a hundred requests."""
+    """Return the BIOS settings and versions that the BMC reports. `versions`: also the firmware inventory, which may
+    take a hundred requests."""
     body = (await http.get(system.path)).body
     path = parse.link(body, "Bios")
     bios = await resources.resource(http, path)
@@ -141,7 +142,8 @@ async def _patch_first(http: RedfishHttp, paths: tuple[str, ...], request: Mappi
 async def _change_by_job(
     http: RedfishHttp, system: parse.System, settings: str, request: Mapping[str, object], *, needs_job: bool
 ) -> None:
-    """An iDRAC applies pending values only by a job. New ones make it for an apply time, old ones must be asked."""
+    """Change the settings of an iDRAC. It applies pending values only by a job. New iDRACs create the job when an apply
+    time is given, old ones must be asked to."""
     try:
         answer = await _patch_first(http, (settings,), request)
         if needs_job and not (answer.status == 202 and answer.header("location")):

@@ -125,7 +125,8 @@ def changes(wanted: BootDevice, has: Override) -> list[Change]:
 
 
 def _target_only(wanted: BootDevice, has: Override, body: dict[str, str]) -> list[dict[str, str]]:
-    """Some BMCs refuse to set `Enabled` to the value that it has (ironic, redfish/management.py, story 2007355)."""
+    """Return the change without `Enabled`, if that need not change. Some BMCs refuse to set `Enabled` to the value that
+    it has (ironic, redfish/management.py, story 2007355)."""
     now = has.device
     same = now is not None and now.device is not Device.NONE and now.persistent == wanted.persistent
     if not same or wanted.uefi not in (None, has.uefi):

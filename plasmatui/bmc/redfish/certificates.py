@@ -18,7 +18,8 @@ LIMIT: Final = 10.0
 
 @dataclass(frozen=True)
 class Shown:
-    """`trusted`: this host's CAs accept it, so it needs no pin. `subject` and `expires` are "" if it is malformed."""
+    """The certificate that a BMC presents. `trusted`: this host's CAs accept it, so it needs no pin. `subject` and
+    `expires` are "" if it is malformed."""
 
     fingerprint: str
     subject: str
@@ -32,7 +33,7 @@ def _system_context() -> ssl.SSLContext:
 
 
 async def fetch(host: str, port: int, tunnel: str = "") -> Shown | None:
-    """Return None if no TLS server answers. Nothing but handshakes is sent."""
+    """Return the certificate, or None if no TLS server answers. Nothing but handshakes is sent."""
     data = await shown_certificate(host, port, LIMIT, tunnel)
     if not data:
         return None

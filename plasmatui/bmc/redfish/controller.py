@@ -47,7 +47,7 @@ JUST_READ = 0.5
 
 
 class RedfishController:
-    """`Controller` for Redfish. `ipmi` creates the controller for the serial console, which Redfish does not
+    """The `Controller` for Redfish. `ipmi` creates the controller for the serial console, which Redfish does not
     provide. `on_progress` receives the node and each new step of its self-test. `tunnel`: see `RedfishHttp`."""
 
     def __init__(
@@ -93,7 +93,7 @@ class RedfishController:
         return (await self._run("power status", self._system)).power
 
     async def order_power(self, action: PowerAction) -> str:
-        """Send a power order, as in `Controller`. If the BMC has no cycle or reset, use ForceOff, a wait, and On."""
+        """Send a power command, as in `Controller`. If the BMC has no cycle or reset, use ForceOff, a wait, and On."""
         try:
             return await self._run(f"power {action}", lambda: self._reset(action))
         except BmcError as error:
@@ -492,7 +492,7 @@ class RedfishController:
         return found
 
     async def _managed_system(self) -> parse.System:
-        """Same as `_system`, with its managers even if it links to none."""
+        """Return the system as `_system` does, with its managers even if it links to none."""
         system = await self._system()
         return system if system.managers else replace(system, managers=await read.managers_of(self._http, system))
 

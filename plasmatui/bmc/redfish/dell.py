@@ -23,7 +23,8 @@ _STANDARD_FIRMWARE: Final = ("6", "7")
 counts from 1 again."""
 
 _FIRST_IDRAC_10: Final = 17
-"""The server generation, with which the manager's model begins: "17G Monolithic" (ironic, drivers/modules/drac)."""
+"""The first server generation with iDRAC 10. The manager's model begins with it: "17G Monolithic" (ironic,
+drivers/modules/drac)."""
 
 _ATTRIBUTES: Final = {"ServerBoot.1#BootOnce": "Enabled", "ServerBoot.1#FirstBootDevice": "VCD-DVD"}
 

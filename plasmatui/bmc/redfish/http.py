@@ -113,7 +113,7 @@ class RefusedError(BmcError):
         self.reason = reason
 
     def has(self, *words: str) -> bool:
-        """Whether one of its messages has an id that ends in one of these words."""
+        """Whether one of its messages has an id that ends in one of these suffixes."""
         return any(each.endswith(words) for each in self.ids)
 
 
@@ -131,7 +131,8 @@ class RedfishHttp:
     other.
 
     Attributes:
-        unread: why resources that the BMC links to could not be read. `walk` adds to it, the controller empties it.
+        unread: why resources that the BMC links to could not be read. `resources.py` adds to it, the controller empties
+            it.
     """
 
     def __init__(
@@ -394,7 +395,7 @@ class RedfishHttp:
         return bytes(data)
 
     async def _read_into(self, data: bytearray, response: httpx.Response, what: str) -> bool:
-        """Return whether the body is complete."""
+        """Read the body into `data`. Return whether it is complete."""
         encoding = response.headers.get("content-encoding", "identity").lower()
         if encoding not in ("identity", "gzip"):
             raise self._not_understood(f"{what}: the answer is compressed with {clean_line(encoding, 40)}")

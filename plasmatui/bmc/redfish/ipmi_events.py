@@ -62,7 +62,8 @@ def type_number(sensor_type: str) -> int | None:
 
 
 def described(sensor_type: str, message: str, *, deasserted: bool) -> tuple[str, str]:
-    """Return the event in words and its severity, or "" for both if the message is no event data or not known."""
+    """Return the event in words and its severity, or "" for both if the message is not event data, or the event is
+    unknown."""
     if not re.fullmatch("0x[0-9A-Fa-f]{6}", message) or sensor_type not in _TYPES:
         return "", ""
     from pyghmi.ipmi.private import constants

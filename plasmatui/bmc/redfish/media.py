@@ -108,7 +108,7 @@ def _image(drive: Json) -> str:
 
 
 def _file(image: str) -> str:
-    """Some BMCs report only the file's name, or a copy of their own."""
+    """Return the image's file name. Some BMCs report only the file's name, or a copy of their own."""
     return image.replace("\\", "/").rpartition("/")[2]
 
 
@@ -195,7 +195,8 @@ async def _call(
 
 
 def _target(drive: Json, action: str) -> str:
-    """An iLO 4 has only its maker's actions, and refuses a change of `Inserted` (community.general, issue 4595)."""
+    """Return the path of a drive's action, or "". An iLO 4 has only its maker's actions, and refuses a change of
+    `Inserted` (community.general, issue 4595)."""
     own = action.replace("#", "#HpiLO").removesuffix("Media") + "VirtualMedia"
     places = (("Actions", action), ("Oem", "Hp", "Actions", own))
     return next(filter(None, (parse.text(drive, *place, "target", limit=300) for place in places)), "")

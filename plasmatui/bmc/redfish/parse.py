@@ -45,13 +45,13 @@ RESET_TYPES: Final = {
     PowerAction.CYCLE: ("PowerCycle", "ForcePowerCycle"),
     PowerAction.RESET: ("ForceRestart", "PowerCycle"),
 }
-"""Possible reset types for each order: the first that the BMC supports is sent."""
+"""Possible reset types for each power action: the first that the BMC supports is sent."""
 INSTEAD: Final = {
     (PowerAction.SOFT, "PushPowerButton"): "the BMC offers no soft shutdown: its power button was pressed",
     (PowerAction.RESET, "PowerCycle"): "the BMC offers no reset: its power was cycled",
 }
 IN_STEPS: Final = (PowerAction.CYCLE, PowerAction.RESET)
-"""Orders that are replaced by off and on if the BMC does not support them."""
+"""Power actions that are replaced by off and on if the BMC does not support them."""
 _HEALTH: Final = {"OK": "ok", "Warning": "warning", "Critical": "critical"}
 _CLOCK_SET: Final = datetime(2000, 1, 1, tzinfo=UTC).timestamp()
 
@@ -98,7 +98,7 @@ def strings(data: object, name: str) -> tuple[str, ...]:
 
 
 def number(data: object, *names: str) -> float | None:
-    """Return a number in this field, also if the BMC writes it as text."""
+    """Return a number in this field, even if the BMC writes it as text."""
     value = part(data, *names[:-1]).get(names[-1])
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         return None
@@ -329,7 +329,7 @@ def reading(item: Json, name: str, kind: str, value: float | None = None, units:
 
 
 def redundancies(body: Json, field: str, kind: str) -> Iterable[SensorReading]:
-    """Return the state of each group of supplies or fans in this field."""
+    """Return the state of each group of power supplies or fans in this field."""
     for item in parts(body, field):
         if not is_absent(item) and text(item, "Status", "Health"):
             yield msgspec.structs.replace(reading(item, text(item, "Name"), kind), redundancy=True)
@@ -458,7 +458,7 @@ _IDENTITY: Final = (
     ("Asset tag", ("AssetTag",)),
 )
 HOST_INTERFACE: Final = "Host interface"
-"""The field of a card that leads only to the BMC, usually over USB (DMTF DSP0270)."""
+"""The field of a NIC that leads only to the BMC, usually over USB (DMTF DSP0270)."""
 FIELDS: Final = {
     "System": (
         *_IDENTITY,

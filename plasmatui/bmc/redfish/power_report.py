@@ -43,7 +43,7 @@ _MESSAGES: Final = {
 
 
 async def read(http: RedfishHttp, system: parse.System) -> PowerReport:
-    """Raises `BmcError` if a log exists and cannot be read."""
+    """Return the system's `PowerReport`. Raises `BmcError` if a log exists and cannot be read."""
     chassis = await readings.own_chassis(http, system)
     try:
         entries = await logs.newest_entries(http, system)
@@ -65,7 +65,8 @@ def _describe(entry: SelEntry) -> str:
 
 
 async def restore_policy(http: RedfishHttp, system: parse.System) -> RestorePolicy | None:
-    """Where the system lacks the policy, Dell and Supermicro have it in the BIOS, and Lenovo in the chassis."""
+    """Return the power restore policy. Where the system lacks the policy, Dell and Supermicro have it in the BIOS, and
+    Lenovo in the chassis."""
     if system.restore_policy is not None:
         return system.restore_policy
     settings = parse.part(await resource(http, system.bios), "Attributes")

@@ -68,8 +68,8 @@ async def find_system(http: RedfishHttp, wanted: str) -> str:
 
 
 async def _answering_systems(http: RedfishHttp, paths: list[str]) -> dict[str, Json]:
-    """Return the systems by their paths. A GPU board refuses to answer while its host is off, so refusals are left out
-    if a system is off. Beside systems that run, the silent one may be the machine that is meant."""
+    """Return the systems by their paths. A GPU board refuses to answer while its host is off, so refusals are ignored
+    if a system is off. Beside systems that run, the one that refuses may be the machine that is meant."""
     bodies: dict[str, Json] = {}
     refusal = None
     for path in paths:

@@ -1,6 +1,6 @@
 """Reads Redfish resources and collections, all with size limits.
 
-Resources that a BMC lists but does not have (404 or 501) are left out. Those that it fails to return are left out too,
+Resources that a BMC lists but does not have (404 or 501) are skipped. Those that it fails to return are skipped too,
 and named in `RedfishHttp.unread`. If the BMC is busy or stops answering, that is an error.
 """
 
@@ -32,7 +32,7 @@ async def resource(http: RedfishHttp, path: str) -> Json:
 
 
 def broken(error: BmcError) -> bool:
-    """Whether the BMC failed inside. For an optional resource that is often for good, and not worth a wait."""
+    """Whether the BMC had an internal error. For an optional resource that is often permanent, and not worth a wait."""
     return isinstance(error, RefusedError) and error.status == 500
 
 

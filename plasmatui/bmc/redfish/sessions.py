@@ -12,7 +12,7 @@ from typing import Final
 from plasmatui.bmc.controller import BmcError, BmcTarget
 
 REFUSAL_SHARED: Final = 30.0
-"""Seconds for which a refused login also counts for the other machines of a BMC. Their polls lie closer together, and
+"""Seconds for which a refused login also counts for the other machines of a BMC. Their polls are closer together, and
 the first retry (`retries.RELOGIN_PAUSES`) comes later."""
 
 _Key = tuple[object, ...]

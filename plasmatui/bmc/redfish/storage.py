@@ -25,7 +25,8 @@ _BAD: Final = ("warning", "critical")
 
 
 async def storage(http: RedfishHttp, system: parse.System, deadline: float) -> list[SensorReading]:
-    """Return what can be read until `deadline`, a time of the event loop. Many drives must not cost the sensors."""
+    """Return the readings of drives and volumes that can be read until `deadline`, a time of the event loop. With many
+    drives, the other sensors must not be lost to a timeout."""
     found: list[SensorReading] = []
     try:
         async with asyncio.timeout_at(deadline):
@@ -52,7 +53,7 @@ async def _standard(http: RedfishHttp, system: parse.System) -> AsyncIterator[Se
         if health:
             yield SensorReading(f"Storage {name}", STORAGE, None, "", health)
         is_suspect = system.health in _BAD or health in _BAD
-        # Supermicro and Cisco have no rollup, so nothing speaks for their drives.
+        # Supermicro and Cisco have no rollup, so their drives must be read one by one.
         if is_suspect or not parse.text(body, "Status", "HealthRollup"):
             for path in parse.links(body, "Drives")[:MEMBER_LIMIT]:
                 drive = await resource(http, path)

@@ -15,7 +15,7 @@ from plasmatui.base.tls import REASONS, FingerprintError, allow_old, fingerprint
 from plasmatui.bmc.controller import BmcError
 
 _WRONG: Final = frozenset({9, 10, 62, 64})
-"""Reasons that another CA file does not solve."""
+"""OpenSSL's verification errors that another CA file does not solve."""
 
 
 class TlsContexts:
