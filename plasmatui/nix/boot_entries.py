@@ -49,7 +49,7 @@ class BootEntry(msgspec.Struct, frozen=True):
 
     Attributes:
         id: name in bootctl: the file's name without the boot counters.
-        number: of the generation; 0: not known. init: path of its init program, "" when not known.
+        number: the generation's number, 0 if unknown. init: path of its init program, "" if unknown.
         default: it boots next.
         profile: "" for the system profile, or the name of another. Each numbers its generations by itself.
         is_specialisation: it is known to start a specialisation of its generation.
@@ -80,7 +80,7 @@ def parse_files(output: str) -> tuple[BootEntry, ...]:
 
 
 def _matches(id_: str, pattern: str) -> bool:
-    """NixOS writes an entry's name, or `nixos-*`."""
+    """Whether an entry matches the default of `loader.conf`. NixOS writes an entry's name, or `nixos-*`."""
     return id_ in (pattern, f"{pattern}.conf") or (pattern.endswith("*") and id_.startswith(pattern[:-1]))
 
 

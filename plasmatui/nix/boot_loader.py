@@ -26,7 +26,7 @@ ARGVS: Final = (
 
 class Kind(Enum):
     SYSTEMD_BOOT = "systemd-boot"
-    """With lanzaboote, too."""
+    """This includes lanzaboote."""
 
     GRUB = "GRUB"
     OTHER = "other"
@@ -50,7 +50,7 @@ class Loader:
 
     @property
     def default(self) -> BootEntry | None:
-        """The entry that boots by default. systemd-boot names the one that is chosen for one boot in its place."""
+        """The entry that boots by default. If an entry is chosen for one boot, systemd-boot names that one instead."""
         return next((each for each in self.entries if each.default), None)
 
     @property
@@ -84,8 +84,8 @@ def _is_current(entry: BootEntry) -> bool:
 
 
 def parse_loader(outputs: Sequence[bytes], system: str) -> Loader:
-    """Parse the outputs of `ARGVS`. Where the files of a former boot loader are left, the one counts that has an entry
-    for `system`, and then the one that was written last."""
+    """Parse the outputs of `ARGVS`. Where the files of a former boot loader are left, prefer the loader that has an
+    entry for `system`, and then the one that was written last."""
     files, mounts, text, block, storage = (each.decode(errors="replace") for each in outputs[1:])
     listed = tuple(entry for entry in boot_entries.parse_list(outputs[0]) if entry.number)
     read_only = "its EFI variables are read-only" if re.search(r" efivarfs ro\b", mounts) else ""
@@ -117,7 +117,7 @@ def loses_entry(loader: Loader, history: Sequence[Entry], system: str, limit: in
     """Whether a system's boot entry is dropped when one more generation is added, and the menu is written again.
 
     Args:
-        limit: the `configurationLimit` of the new system. keep: so many generations are kept beside it; 0: all.
+        limit: the `configurationLimit` of the new system. keep: how many generations are kept beside it; 0 for all.
     """
     numbers = [each.number for each in history if each.system == system and not each.profile]
     entry = loader.entry(system, max(numbers, default=0))
@@ -149,8 +149,8 @@ def must_be_added(loader: Loader, history: Sequence[Entry], old: str, new: str, 
 
 @dataclass(frozen=True)
 class Trial:
-    """A boot that is to be tried. `old`: the system to return to, and its specialisation that ran; `number`: its
-    generation. `written`: the old system has written the loader for this boot."""
+    """A boot that is to be tried. `old` is the system to return to, and its specialisation that ran. `number` is its
+    generation. `written` says that the old system has written the loader for this boot."""
 
     number: int
     old: tuple[str, ...]

@@ -53,7 +53,7 @@ class _Directory(msgspec.Struct):
 
 
 def parse_store(listing: bytes, parameters: bytes) -> BootParts:
-    """Raises: OutputError."""
+    """Parse the outputs of `store_argvs`. Raises OutputError."""
     files = flake.decode(listing, _Directory, "the files of a system").entries
     return BootParts({name: file.target for name, file in files.items() if file.target}, _words(parameters))
 
@@ -63,7 +63,7 @@ def _words(parameters: bytes) -> tuple[str, ...]:
 
 
 def boot_changes(old: BootParts, new: BootParts) -> tuple[Change, ...]:
-    """Return what differs. Another kernel stands for its initrd and modules, too."""
+    """Return what differs. If the kernel differs, its initrd and modules are not listed separately."""
     found = []
     if old.links.get("kernel") != new.links.get("kernel"):
         versions = [match[1] if (match := _VERSION.match(each.links.get("kernel", ""))) else "" for each in (old, new)]

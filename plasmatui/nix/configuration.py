@@ -78,12 +78,12 @@ class Configuration(msgspec.Struct, frozen=True):
         keys: texts in the form of authorized_keys, by user.
         command, files: further sources of keys for sshd.
         reads: strings in the settings of the cluster's services; none if sops or agenix may provide the files.
-        modules: drivers of the initrd; none when not known.
+        modules: drivers of the initrd; none if unknown.
         loader: "systemd-boot", "grub" for both kinds of firmware, "grub-efi", "grub-bios"; "" for others.
-        kernel: the version of its Linux; "" when not known.
+        kernel: the version of its Linux; "" if unknown.
         options: the values of `key_paths.OPTIONS` and `hidden_networks.OPTIONS`.
-        networks: None if it may set up any network card.
-        access: its network and its sshd; None when not known.
+        networks: None if it may set up any NIC.
+        access: its network and its sshd; None if unknown.
         has_efibootmgr: it installs that program, or has a boot loader whose installation needs it.
         pool_folders: where it looks for each ZFS pool that its boot needs.
         to_build, toplevel: the derivations of the system and of disko's script, and the system's path, if asked for.

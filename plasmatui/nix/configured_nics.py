@@ -1,4 +1,4 @@
-"""Find out from a NixOS configuration which network cards it sets up.
+"""Find out from a NixOS configuration which NICs it sets up.
 
 NixOS: nixos/modules/tasks/network-interfaces.nix and nixos/modules/system/boot/networkd.nix.
 """
@@ -39,26 +39,26 @@ APPLY: Final = """(config: let
     renames = !net.usePredictableInterfaceNames || b.any renames (b.attrValues networkd.links)
       || has "NAME *=" config.services.udev.extraRules;
   })"""
-"""A nix function that returns `Networks` for a configuration, or null if it may set up any card by other means. `b`
-stands for nix's builtins. The unit of the generated `emergency.nix` does not count, since it is off on a healthy node.
-"""
+"""A nix function that returns `Networks` for a configuration, or null if it may set up any NIC by other means. `b`
+stands for nix's builtins. The unit of the generated `emergency.nix` does not count, since it is off on a healthy
+node."""
 
 
 class CardMatch(msgspec.Struct, frozen=True):
-    """The cards that one network is for: by MAC address and by shell pattern of the name. Empty means any."""
+    """The NICs that one network is for: by MAC address and by shell pattern of the name. Empty means any."""
 
     macs: tuple[str, ...] = ()
     names: tuple[str, ...] = ()
 
 
 class Networks(msgspec.Struct, frozen=True):
-    """The networks of a configuration. `renames`: its cards may have other names than in the installer."""
+    """The networks of a configuration. `renames` says that its NICs may have other names than in the installer."""
 
     matches: tuple[CardMatch, ...] = ()
     renames: bool = False
 
     def may_set_up(self, mac: str, names: Iterable[str]) -> bool:
-        """Whether the card with this MAC address, and these names in the installer, may get a network. In doubt it
+        """Whether the NIC with this MAC address, and these names in the installer, may get a network. In doubt it
         may."""
         names = tuple(names)
         # An installer that has the kernel's own names tells nothing about the predictable ones.

@@ -26,7 +26,7 @@ _SIZE: Final = re.compile(r"(/nix/store/\S+)\s+(\d+)")
 
 
 class Copied(msgspec.Struct, frozen=True):
-    """Paths and bytes copied, and their totals; 0 when not known."""
+    """Paths and bytes copied, and their totals; 0 if unknown."""
 
     paths: int = 0
     paths_expected: int = 0
@@ -75,7 +75,7 @@ class Pace:
         self._seen: deque[tuple[float, int]] = deque()
 
     def told(self, copied: Copied) -> str:
-        """Return a text such as `412 of 1031 paths, 1.2 GB of 1.9 GB, 98 MB/s`. Unknown values are left out."""
+        """Return a text such as `412 of 1031 paths, 1.2 GB of 1.9 GB, 98 MB/s`. Unknown values are omitted."""
         rate = self._rate(copied.bytes)
         size = units.size(copied.bytes) if copied.bytes or copied.bytes_expected else ""
         whole = f" of {units.size(copied.bytes_expected)}" if copied.bytes_expected else ""

@@ -16,7 +16,7 @@ from plasmatui.nix.evaluation import options_function
 from plasmatui.nix.flake import FEATURES, JSON_LOG, Location
 
 SYSTEM = ("toplevel",)
-"""Attributes of `system.build`."""
+"""The attributes of `system.build` that make up a system."""
 
 Derivation = Annotated[str, msgspec.Meta(pattern=r'^/[^"\\$\s]+\.drv$')]
 
@@ -36,7 +36,7 @@ def evaluate_argv(nix: str, at: Location, parts: Sequence[str], options: Iterabl
 
 
 def parse_evaluated(output: bytes) -> Evaluated:
-    """Raises: OutputError."""
+    """Parse the output of `evaluate_argv`. Raises OutputError."""
     return flake.decode(output, Evaluated, "the derivations of a system")
 
 

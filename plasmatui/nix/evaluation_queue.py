@@ -46,7 +46,8 @@ def free_memory(root: Path = Path("/")) -> int:
 
 
 def has_room_for_heap(memory: int) -> bool:
-    """Whether evaluations get `HEAP`, with this much free memory. A host on which two would not fit is short of it."""
+    """Whether evaluations get `HEAP`, with this much free memory. A host on which two would not fit counts as short of
+    memory."""
     return memory >= 2 * BYTES_WITH_HEAP
 
 
@@ -114,7 +115,7 @@ class Turns:
         """Run an evaluation in its turn. If it is killed beside others, queue it again, and let half as many run.
 
         Args:
-            attempt: runs nix. Its time limit belongs inside it.
+            attempt: runs nix. Its timeout belongs inside it.
             log: gets a line for each repeat.
             waiting: is entered while the evaluation waits for its turn.
         """

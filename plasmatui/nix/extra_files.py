@@ -1,8 +1,8 @@
 """Prepare the files that an installation copies to the node: its secrets, as a tree for nixos-anywhere.
 
-`SECRETS/NODE/...` becomes `/etc/nixos/secrets/...`; keys also go where the configuration reads them (`placing`), so
-that the SSH host key is known before the first boot. nixos-anywhere packs the tree with tar, keeps modes and links, and
-sets the owner to root. Contents are copied, never shown.
+`SECRETS/NODE/...` becomes `/etc/nixos/secrets/...`; keys also go where the configuration reads them (`key_placement`),
+so that the SSH host key is known before the first boot. nixos-anywhere packs the tree with tar, keeps modes and links,
+and sets the owner to root. Contents are copied, never shown.
 
 A key that disko reads in the installer is found in `SECRETS/NODE` by its file name: `/tmp/disk.key` is
 `SECRETS/NODE/disk.key`. It is copied to the installer but not to the new system, whose disks it unlocks. A key that the

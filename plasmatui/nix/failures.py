@@ -198,8 +198,8 @@ def _unknown(end: Ending, at: int, ended: str) -> Failure:
 
 
 def _guessed(end: Ending, failure: Failure) -> Failure:
-    """Add the most suspicious lines to a failure that says only what ended, and the kind of cause that the likeliest
-    names."""
+    """Add the most suspicious lines to a failure that says only what ended, and the kind of cause that the likeliest of
+    them names."""
     suspects = [at for at in end.suspects() if _is_context(end.lines[at])][:SUSPECTS]
     places = tuple(dict.fromkeys((*failure.places[:1], *suspects[:1], *failure.places, *suspects)))[:EVIDENCE]
     failure = msgspec.structs.replace(failure, evidence=tuple(end.lines[at] for at in places), places=places)
@@ -282,8 +282,8 @@ def _failure(end: Ending, at: int, rule: Rule, found: re.Match[str]) -> Failure:
 
 
 def _evidence(end: Ending, at: int, more: Sequence[int] = ()) -> tuple[int, ...]:
-    """Return the main line, the command that wrote it, and lines before and after it. Each text appears once, and
-    lines about successful steps are left out."""
+    """Return the main line, the command that wrote it, and lines before and after it. Each text appears once, and lines
+    about successful steps are omitted."""
     before = [each for each in end.telling if at - 2 * BEFORE <= each < at and _is_context(end.lines[each])]
     errors = [each for each in before if SOFT_ERROR.search(end.lines[each])]
     after = more or [each for each in end.telling if at < each <= at + 2 and _is_context(end.lines[each])]

@@ -15,7 +15,7 @@ def system_of_entry(entry: BootEntry) -> str:
 
 
 def fallback_entries(loader: Loader, marks: Mapping[str, Mark], booted: Sequence[str]) -> list[BootEntry]:
-    """Return the entries that are worth a boot, the most promising one first. Each starts another system.
+    """Return the entries that are worth a boot, the most promising one first. Each starts a different system.
 
     Systems that have `booted` come first, and the last of these before the others: the fault may be many updates old.
     Then come the generations before the default, from the newest. As for a rollback, a system without a mark counts as
@@ -25,7 +25,7 @@ def fallback_entries(loader: Loader, marks: Mapping[str, Mark], booted: Sequence
     if loader.default is None:
         return []
     broken = system_of_entry(loader.default)
-    # GRUB's default has no number, but its system stands in the list of all generations, too.
+    # GRUB's default has no number, but its system is in the list of all generations, too.
     own_entries = [entry for entry in loader.entries if system_of_entry(entry) == broken]
     default = max(own_entries, key=lambda entry: entry.number)
     recency = {system: place for place, system in enumerate(booted, 1)}

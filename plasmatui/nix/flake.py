@@ -171,7 +171,7 @@ class Built(msgspec.Struct, frozen=True):
     """Store paths of a build. `script` is empty if only the system was built.
 
     Attributes:
-        from_flake: if the node's installer is still to build the system, the arguments that name it to nixos-anywhere.
+        from_flake: if the node's installer has yet to build the system, the arguments that name it to nixos-anywhere.
     """
 
     toplevel: str
@@ -215,7 +215,8 @@ def parse_built(output: bytes) -> Built:
 
 
 def metadata_argv(nix: str, flake: str) -> tuple[str, ...]:
-    """With lazy trees, Determinate Nix's default, a flake has no copy in the store. Others ignore that setting."""
+    """Print a flake's metadata, with lazy trees switched off. With lazy trees, Determinate Nix's default, a flake has
+    no copy in the store. Other implementations ignore that setting."""
     return (nix, *FEATURES, "flake", "metadata", "--json", flake, "--option", "lazy-trees", "false")
 
 
@@ -225,7 +226,7 @@ class Metadata(msgspec.Struct, frozen=True):
     Attributes:
         revision: of git, without `-dirty`; empty outside git.
         dirty: whether there are uncommitted changes, so that the build cannot be reproduced.
-        modified: Unix seconds, 0 when not known.
+        modified: Unix seconds, 0 if unknown.
         path: its copy in the store.
     """
 
@@ -284,8 +285,8 @@ def copy_argv(nix: str, paths: Sequence[str], host: str, *, substitute: bool = T
 
 
 def copy_environment(environ: Mapping[str, str], *, front: str, path: str) -> dict[str, str]:
-    """Return the environment for programs that start ssh. `front` is the directory of the wrapper that knows the way to
-    the node (`remote.ssh_wrapper`), `path` the rest of PATH."""
+    """Return the environment for programs that start ssh. `front` is the directory of the wrapper that knows the route
+    to the node (`remote.ssh_wrapper`), `path` the rest of PATH."""
     return {**environ, "PATH": f"{front}{os.pathsep}{path}", "NIX_SSHOPTS": ""}
 
 

@@ -79,7 +79,7 @@ def nodes_in(lines: Iterable[str]) -> tuple[str, ...]:
 
 
 class Fleet:
-    """Reads the lines of an output in order. `nodes` are the nodes that it may be about."""
+    """Assigns the lines of an output to nodes, in order. `nodes` are the nodes that it may be about."""
 
     def __init__(self, nodes: Collection[str]) -> None:
         self._nodes = tuple(nodes)

@@ -29,7 +29,7 @@ class Generation(msgspec.Struct, frozen=True):
     """One generation of the system profile.
 
     Attributes:
-        date: Unix seconds; None when not known. nixos-rebuild-ng prints the node's local time, which is read as UTC.
+        date: Unix seconds; None if unknown. nixos-rebuild-ng prints the node's local time, which is read as UTC.
         version: of NixOS ("25.11.20251115.abc1234"). kernel: its version. revision: of the configuration, or "".
         path: store path, if it was read from the links.
     """

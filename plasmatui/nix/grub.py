@@ -32,7 +32,7 @@ STORAGE_ARGV: Final = (
     f"grub-probe --target=abstraction {MENU}; findmnt -no FSTYPE -T {MENU}; "
     f'lsblk -nsro TYPE "$(findmnt -nvo SOURCE -T {MENU} | tail -n 1)"',
 )
-"""Print on what the menu is stored; see `unwritable`."""
+"""Print the kind of storage that holds the menu; see `unwritable`."""
 
 _HEADER: Final = "# GRUB Environment Block\n"
 _BLOCK_BYTES: Final = 1024

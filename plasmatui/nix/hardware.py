@@ -1,7 +1,7 @@
 """Read a node's hardware in its installer, write it as a NixOS module, and compare it with the node's configuration.
 
 `nixos-generate-config` finds what an initrd needs for disks, processor and virtual machines. The drivers of disks and
-network cards, and the firmware's mode, are read from /sys.
+NICs, and the firmware's mode, are read from /sys.
 """
 
 from __future__ import annotations
@@ -71,8 +71,7 @@ array (nix-community/disko, issue 1276)."""
 
 
 class Card(msgspec.Struct, frozen=True):
-    """A port of a network card. `link`: a cable is connected to an active port. `other_names`: the kernel's
-    alternative ones."""
+    """A port of a NIC. `link`: a cable is connected to an active port. `other_names`: the kernel's alternative ones."""
 
     name: str
     mac: str
@@ -85,10 +84,10 @@ class Hardware(msgspec.Struct, frozen=True):
     """Hardware of a machine.
 
     Attributes:
-        uefi: it was booted by UEFI; None when not known.
+        uefi: it was booted by UEFI; None if unknown.
         disks: drivers by the disk's kernel name.
-        login: name of the interface with the address of this SSH session; "" when not known.
-        kernel: the release of the Linux that runs on it; "" when not known.
+        login: name of the interface with the address of this SSH session; "" if unknown.
+        kernel: the release of the Linux that runs on it; "" if unknown.
     """
 
     uefi: bool | None = None
@@ -99,7 +98,7 @@ class Hardware(msgspec.Struct, frozen=True):
 
     @property
     def drivers(self) -> tuple[str, ...]:
-        """Drivers of disks and network cards."""
+        """Drivers of disks and NICs."""
         found = [driver for drivers in self.disks.values() for driver in drivers]
         return tuple(sorted({*found, *(driver for card in self.cards for driver in card.drivers)}))
 

@@ -31,7 +31,7 @@ OPTIONS: Final = (_MATCHES, _ENABLED, _VIRTUAL, _WAKES, *_SETTINGS)
 LINKS_ARGV: Final = ("ip", "-json", "link", "show")
 
 _CARD_NAMES: Final = ("en", "eth")
-"""How the names of Ethernet cards begin (systemd.net-naming-scheme(7))."""
+"""Prefixes of the names of Ethernet NICs (systemd.net-naming-scheme(7))."""
 
 _ANY_CARD: Final = {"Type": "ether", "Kind": "!*"}
 
@@ -112,7 +112,8 @@ def _takes(match: Mapping[str, Any], interface: str, *, is_virtual: bool) -> tup
 
 
 def _only_wakes(options: Mapping[str, Any], network: str, interface: str) -> bool:
-    """Wake-on-LAN takes effect through a `.link` file. NixOS writes an empty network beside it."""
+    """Whether a network exists only because of Wake-on-LAN. Wake-on-LAN takes effect through a `.link` file. NixOS
+    writes an empty network beside it."""
     has_settings = any(_by_name(options, option).get(network) for option in _SETTINGS)
     return _by_name(options, _WAKES).get(interface) is True and not has_settings
 

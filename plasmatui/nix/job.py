@@ -79,9 +79,9 @@ class Ending(msgspec.Struct, frozen=True):
     """How a job ended.
 
     Attributes:
-        code: exit code, 128 + n for signal n; None when not known.
+        code: exit code, 128 + n for signal n; None if unknown.
         uncertain: it disappeared without a result (killed, machine rebooted), so its effect is not known.
-        ended: Unix seconds; 0 when not known.
+        ended: Unix seconds; 0 if unknown.
         terminated: it was asked to stop.
     """
 
@@ -282,7 +282,7 @@ def _start(directory: Path, request: bytes, *, light: bool) -> Job:
     try:
         starter.start(request)
     except StarterGoneError:
-        # An idle starter may have ended just then. A keeper that has written no card has started no program.
+        # An idle starter may have ended just then. A keeper that has written no job.json has started no program.
         if not (directory / CARD).exists():
             starter.start(request)
     finally:

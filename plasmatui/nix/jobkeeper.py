@@ -29,7 +29,7 @@ PATIENCE: Final = 10.0
 """Seconds between SIGTERM and SIGKILL."""
 READS: Final = 16
 LAST_READS: Final = 1024
-"""Most pieces of output that are read before signals are checked, and after the program's end."""
+"""Maximum number of pieces of output that are read before signals are checked, and after the program's end."""
 IDLE: Final = 30.0
 """Seconds without a new job after which the starter ends."""
 MISSING: Final = 127

@@ -27,7 +27,7 @@ class StarterGoneError(OSError):
 
 class Starter:
     """One process that forks keepers. It is launched when needed, and ends when it is idle or `close` is called. Its
-    keepers go on."""
+    keepers keep running."""
 
     def __init__(self) -> None:
         self._link: socket.socket | None = None

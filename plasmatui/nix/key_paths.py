@@ -70,7 +70,7 @@ class KeyPlaces:
 
 
 def read_places(options: Mapping[str, Any]) -> KeyPlaces:
-    """Return the places from the values of `OPTIONS`. Absent ones are as in a system without these modules."""
+    """Return the keys' locations from the values of `OPTIONS`. Absent ones are as in a system without these modules."""
     paths, types = (_items(options.get(f"services.openssh.hostKeys.*.{part}")) for part in ("path", "type"))
     host_keys = {path: str(kind) for each, kind in zip(paths, types, strict=False) for path in _paths(each)}
 

@@ -25,11 +25,11 @@ class File:
 
 
 Files = dict[str, File]
-"""By absolute path on the node's disks."""
+"""Files by their absolute path on the node's disks."""
 
 
 def with_keys(files: Mapping[str, File], secrets: Mapping[str, bytes], places: KeyPlaces) -> Files:
-    """Return `files` where they are stored, and each key that the system reads, as far as it is at hand.
+    """Return `files` where they are stored, and each key that the system reads, as far as it is available.
 
     Args:
         secrets: the node's secrets by name. A key is found there by its whole path, else by its file name.

@@ -8,7 +8,7 @@ from typing import Final
 from plasmatui.text import clean_line, decode
 
 LONGEST: Final = 1 << 20
-"""Most bytes of a line; longer ones are cut. nix's records can contain whole stack traces."""
+"""Maximum bytes of a line; longer ones are cut. nix's records can contain whole stack traces."""
 
 _NOISE: Final = re.compile(
     "|".join(
@@ -37,7 +37,7 @@ _NOISE: Final = re.compile(
 
 
 class LineSplitter:
-    """Lines of a byte stream. Of a line that is rewritten in place (`\\r`) its last form is taken."""
+    """Splits a byte stream into lines. A line that is longer than `longest` bytes is cut."""
 
     def __init__(self, longest: int = LONGEST) -> None:
         self._longest = longest

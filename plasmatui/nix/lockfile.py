@@ -23,7 +23,8 @@ class _Locked(msgspec.Struct, rename="camel"):
 
 
 class _Node(msgspec.Struct):
-    """`inputs`: the name of a node, or a list if the input follows another one."""
+    """A node of the lock file. Each of its `inputs` is the name of a node, or a list if the input follows another
+    one."""
 
     inputs: dict[str, str | list[str]] = {}
     locked: _Locked | None = None

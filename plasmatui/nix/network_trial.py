@@ -47,7 +47,7 @@ def trial_argv(*words: str) -> tuple[str, ...]:
 
 
 def files_of(access: Access) -> dict[str, str]:
-    """Return the files for `start_argv`. A tunnel with secrets is left out, so the login must do without it."""
+    """Return the files for `start_argv`. A tunnel with secrets is omitted, so the login must do without it."""
     if access.is_scripted:
         return {f"{name}.sh": text for name, text in access.scripts.items()}
     files = {name: text for name, text in access.units.items() if not parse_unit(text).has_secrets}
@@ -61,7 +61,8 @@ def start_argv(units: Mapping[str, str], duration: int) -> tuple[str, ...]:
 
 
 def parse_state(output: bytes) -> TrialState | None:
-    """Return None if the output has no state. A login shell may have printed other lines before it."""
+    """Return the state in the script's output, or None if it has none. A login shell may have printed other lines
+    before it."""
     words = output.decode(errors="replace").split()
     return next((state for state in TrialState if words[-1:] == [state.value]), None)
 

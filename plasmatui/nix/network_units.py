@@ -1,4 +1,5 @@
-"""Parse the files of systemd-networkd (systemd.network(5), systemd.netdev(5)), as far as they decide a login's way."""
+"""Parse the files of systemd-networkd (systemd.network(5), systemd.netdev(5)), as far as they decide the route of a
+login."""
 
 from __future__ import annotations
 
@@ -27,7 +28,8 @@ class Route:
 
 @dataclass(frozen=True)
 class Unit:
-    """A unit file. `values`: by section and key. `vlan`, `is_bonded`: what lies between its interface and the NIC."""
+    """A unit file of systemd-networkd. `values` is by section and key. `vlan` and `is_bonded` say what is between its
+    interface and the NIC."""
 
     values: dict[tuple[str, str], list[str]]
     addresses: list[IpInterface] = field(default_factory=list)
@@ -67,7 +69,7 @@ class Unit:
 
 
 def parse_unit(text: str) -> Unit:
-    """Like networkd, skip the values that are wrong."""
+    """Parse a unit file. Like networkd, skip the values that are invalid."""
     sections: list[tuple[str, dict[str, str]]] = [("", {})]
     values: dict[tuple[str, str], list[str]] = defaultdict(list)
     for line in map(str.strip, text.splitlines()):

@@ -112,7 +112,7 @@ class Installation(msgspec.Struct, frozen=True):
 
 
 def phase_argv(installation: Installation, phase: Phase, extra_files: str = "") -> tuple[str, ...]:
-    """Return the command line for one phase. `extra_files` is the tree for `install`, see `extrafiles`.
+    """Return the command line for one phase. `extra_files` is the tree for `install`, see the module `nix.extra_files`.
 
     Raises:
         CommandError: id "program-missing": this nixos-anywhere is too old.

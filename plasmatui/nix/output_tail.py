@@ -1,6 +1,6 @@
 """Analyse the end of an output: the phase in which it ended, and the lines that may explain why.
 
-Lines that do not explain it are left out: consequences of a failure (`Reason: 1 dependency failed`), normal messages,
+Lines that do not explain it are ignored: consequences of a failure (`Reason: 1 dependency failed`), normal messages,
 commands that scripts trace (`+ rm -rf`), places in the code, and warnings.
 """
 
@@ -40,7 +40,8 @@ _ACTIVATION: Final = re.compile(r"^activating the configuration")
 _RUN: Final = re.compile(r"^Activating profile `")
 _UNDOES: Final = re.compile(r"De-activating due to error")
 _NOT_UNDONE: Final = re.compile(r"(?i)error de-activating")
-"""deploy-rs begins with a node, returns to its old generation, and fails at that (src/bin/activate.rs)."""
+"""`_RUN`, `_UNDOES` and this pattern match when deploy-rs begins with a node, rolls back to its old generation, and
+fails at that (src/bin/activate.rs)."""
 _SWITCHED: Final = re.compile(
     r"while switching to the new configuration|Failed to install bootloader|^Activation failed"
     r"|/bin/switch-to-configuration.*returned non-zero"
@@ -172,7 +173,7 @@ class Ending:
 
     @property
     def warnings(self) -> list[int]:
-        """Return the warnings of the last phase. Those of programs that try again, and of good runs, are left out."""
+        """Return the warnings of the last phase. Those of programs that try again, and of good runs, are ignored."""
         last = ((at, self.lines[at]) for at in range(self.begin, len(self.lines))[-_MOST:])
         return [at for at, line in last if _WARNING.match(line) and "retrying" not in line and not is_noise(line)]
 
@@ -227,7 +228,7 @@ def read(lines: Sequence[str], where: Stage | Place | None) -> Ending:
 
 
 def read_foreign(lines: Sequence[str], stage: Stage | None) -> Ending:
-    """As `read`, for an output that need not come from nix on this host."""
+    """Find the last phase of an output that need not come from nix on this host."""
     end = read(lines, stage)
     return replace(end, assumed=end.place is Place.HOST and not any(map(_BUILD.search, end.lines[end.begin :])))
 

@@ -18,7 +18,7 @@ from plasmatui.nix.tools import OutputError
 from plasmatui.text import clean_line
 
 NOTABLE: Final = 8192
-"""Fewest bytes of growth or shrinkage for which a package is listed if its version is the same."""
+"""Minimum bytes of growth or shrinkage for which a package is listed if its version is the same."""
 
 MOST_VERSIONS: Final = 3
 

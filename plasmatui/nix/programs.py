@@ -11,7 +11,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.trace import traced
 
 MOST_OUTPUT = 16 * 1024 * 1024
-"""Most bytes of a program's result that are read."""
+"""Maximum bytes of a program's result that are read."""
 
 KILLED = (-9, 137)
 """Exit codes after SIGKILL, which the kernel sends when memory runs out: of a program, and of a shell around it."""

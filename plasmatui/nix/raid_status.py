@@ -49,7 +49,7 @@ STOPPED_LEVEL: Final = 1000
 
 
 class DiskNames:
-    """The lasting names of a node's disks, from the output of `LINKS_ARGV`."""
+    """The stable names of a node's disks, from the output of `LINKS_ARGV`."""
 
     def __init__(self, output: str) -> None:
         self._targets = dict(sorted(_LINK.findall(output), reverse=True))
@@ -209,7 +209,8 @@ def parse_btrfs(
 ) -> tuple[Reading, dict[str, int]]:
     """Read the outputs of `btrfs_argv` by mount point. Also return the new `old_errors`.
 
-    btrfs keeps its counters for life. On a single disk, those that stood when it was first seen are no fault.
+    btrfs keeps its counters for life. On a single disk, the errors that were already counted when it was first seen are
+    not a fault.
     """
     faults = []
     well = set()
@@ -249,7 +250,8 @@ def parse_btrfs(
 
 
 def _lacking_disks(array: str, devices: list[tuple[str, str]], total: int, names: DiskNames) -> PartFault:
-    """`devices`: number and path of each. Of a missing disk, btrfs prints the path by which it was mounted."""
+    """Return the fault of a btrfs that lacks disks. `devices` has the number and path of each disk. For a missing disk,
+    btrfs prints the path by which it was mounted."""
     left = [path for _, path in devices if "MISSING" not in path]
     text = detail = f"{array} has {len(left)} of {total} disks"
     serials = []

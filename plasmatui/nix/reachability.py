@@ -159,7 +159,8 @@ def _names_nics(networks: Sequence[Unit], devices: Sequence[Unit]) -> bool:
 
 
 def _may_have_other_names(access: Access, network: RunningNetwork) -> bool:
-    """A system that has the kernel's own names tells nothing about the predictable ones."""
+    """Whether the NICs may have other names in the new system. A system that has the kernel's own names tells nothing
+    about the predictable ones."""
     naming = ("Name", "NamePolicy", "AlternativeName")
     if access.renames or any(unit.words("Link", *naming) for unit in _units(access, ".link")):
         return True
@@ -236,7 +237,7 @@ def _unit_obstacles(
 
 
 def _route_obstacles(unit: Unit, access: Access, network: RunningNetwork) -> Iterator[Obstacle]:
-    """Follow the replies to this login."""
+    """Yield why the replies to this login might not reach its client."""
     login, units = network.login, _units(access, ".network")
     version = login.address.version
     connected = [Route(address.network) for each in units for address in each.addresses]

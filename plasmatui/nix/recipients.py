@@ -1,4 +1,4 @@
-"""Tell whether a file of sops or agenix is encrypted for a key, without decrypting it.
+"""Find out whether a file of sops or agenix is encrypted for a key, without decrypting it.
 
 Both name their recipients in plain text: sops as age or SSH public keys in its metadata, age by a tag of the SSH key in
 its header (C2SP, "age"). An SSH key becomes an age key by the map of RFC 7748, section 4.1, as `ssh-to-age` does it.
@@ -53,7 +53,7 @@ def recipients_of(private: bytes) -> tuple[str, ...]:
 
 
 def opens(private: bytes, encrypted: bytes) -> bool | None:
-    """Whether a key is among the recipients of a file. None if that cannot be told."""
+    """Whether a key is among the recipients of a file. None if that cannot be determined."""
     names = recipients_of(private)
     if not names:
         return None

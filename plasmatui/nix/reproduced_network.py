@@ -26,7 +26,8 @@ _ETHERNET_MTU: Final = 1500
 
 @dataclass(frozen=True)
 class Reproduced:
-    """`omissions`: a sentence for each part of the running network that the `interfaces` lack."""
+    """A running network as the inventory's `interfaces`. `omissions` has a sentence for each part of it that they
+    lack."""
 
     interfaces: tuple[Interface, ...]
     omissions: tuple[str, ...]
@@ -37,7 +38,8 @@ class _UnsupportedError(Exception):
 
 
 def reproduce(network: RunningNetwork) -> Reproduced:
-    """Raises ValueError if the running system has printed an address that is none."""
+    """Describe a running network as `interfaces`. Raises ValueError if the running system has printed an invalid
+    address."""
     return _Reproduction(network).result()
 
 
@@ -145,7 +147,8 @@ class _Reproduction:
         return Interface(macs=below.macs[:1], vlan=tag)
 
     def _port_of(self, bridge: Link) -> Interface:
-        """A host of virtual machines has its address on a bridge with one uplink."""
+        """Return the interface for a bridge's uplink. A host of virtual machines has its address on a bridge with one
+        uplink."""
         uplinks = [each for each in self._network.members_of(bridge) if each.is_nic or each.kind in ("bond", "vlan")]
         if len(uplinks) != 1:
             raise _UnsupportedError("a bridge without exactly one uplink")
@@ -188,7 +191,7 @@ class _Reproduction:
         return route.protocol in ("", "boot") and not self._has_route_from(route.dev, "dhcp", 4)
 
     def _is_wanted(self, route: KernelRoute, version: int) -> bool:
-        """Whether a route must be written down and can be. One that cannot is named."""
+        """Whether a route must be written down and can be. One that cannot is reported as an omission."""
         if route.table == "local" or route.protocol in _AUTOMATIC:
             return False
         if route.protocol in _DAEMONS:
@@ -241,7 +244,8 @@ def _destination(route: KernelRoute, version: int) -> IpNetwork:
 
 
 def _must_be_static(address: Address, link: Link) -> bool:
-    """An IPv6 address from DHCPv6 or RFC 7217 depends on a secret of the old system, which the new one lacks."""
+    """Whether an address has to be configured statically. An IPv6 address from DHCPv6 or RFC 7217 depends on a secret
+    of the old system, which the new one lacks."""
     if not address.dynamic:
         return True
     own = ip_address(address.local)
@@ -249,7 +253,7 @@ def _must_be_static(address: Address, link: Link) -> bool:
 
 
 def _static(address: Address) -> IpInterface:
-    """With a peer, the prefix length is that of the peer's network."""
+    """Return the address with its prefix length. With a peer, the prefix length is that of the peer's network."""
     return ip_interface(address.local if address.address else f"{address.local}/{address.prefixlen}")
 
 
@@ -262,5 +266,5 @@ def _has_many_peers(address: Address) -> bool:
 
 
 def _metric(route: KernelRoute, version: int) -> int | None:
-    """1024 is the default of IPv6."""
+    """Return a route's metric, or None if it is 1024 in IPv6, which is the default there."""
     return None if version == 6 and route.metric == 1024 else route.metric

@@ -38,7 +38,7 @@ section leases; grep -Hs ^CLIENTID= /run/systemd/netif/leases/*
 section end
 """,
 )
-"""It needs no root, and must not run under sudo, which drops SSH_CONNECTION."""
+"""Print the network's state. It needs no root, and must not run under sudo, which drops SSH_CONNECTION."""
 
 _SECTION: Final = re.compile(r"(?m)^==== (\w+)\r?$")
 _NAME_SERVER: Final = re.compile(r"(?m)^nameserver[ \t]+([^\s%]+)")
@@ -47,7 +47,8 @@ _CLIENT_ID: Final = re.compile(r"(?m)/([0-9]{1,10}):CLIENTID=((?:[0-9a-f]{2})+)\
 
 
 class Address(msgspec.Struct, frozen=True):
-    """`address`: the peer of a point-to-point address. `dynamic`: it has a lifetime, from DHCP or from a router."""
+    """An address of an interface. `address`: the peer of a point-to-point address. `dynamic`: it has a lifetime, from
+    DHCP or from a router."""
 
     local: str = ""
     prefixlen: int = 0
@@ -132,10 +133,10 @@ class Login:
 
 @dataclass(frozen=True)
 class RunningNetwork:
-    """`routes` and `rules` are by IP version.
+    """The network of a running Linux. `routes` and `rules` are by IP version.
 
     Attributes:
-        memory: bytes of the machine; None if not known.
+        memory: bytes of the machine; None if unknown.
         client_ids: what networkd has sent to get each DHCP lease, by the index of the interface.
     """
 
@@ -154,7 +155,7 @@ class RunningNetwork:
         return [each for each in self.links if each.master == link.ifname]
 
     def layers_of(self, link: Link) -> list[Link]:
-        """Return an interface and all that lie below it, down to its NICs."""
+        """Return an interface and all interfaces below it, down to its NICs."""
         layers = [link]
         for layer in layers:  # it grows meanwhile
             parent = self.link(layer.link) if layer.kind == "vlan" else None
@@ -210,7 +211,8 @@ def parse_network(output: bytes) -> RunningNetwork:
 
 
 def _plain(text: str) -> IpAddress:
-    """A server that listens on one socket for both versions shows an IPv4 address as `::ffff:ADDRESS`."""
+    """Parse an address of the connection. A server that listens on one socket for both versions shows an IPv4 address
+    as `::ffff:ADDRESS`."""
     address = ip_address(text.partition("%")[0])
     if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
         return address.ipv4_mapped
@@ -218,7 +220,8 @@ def _plain(text: str) -> IpAddress:
 
 
 def _name_servers(text: str) -> tuple[IpAddress, ...]:
-    """A server on the machine itself, such as the stub of systemd-resolved, ends with the old system."""
+    """Return the name servers on other machines. A server on the machine itself, such as the stub of systemd-resolved,
+    ends with the old system."""
     servers = []
     for word in _NAME_SERVER.findall(text):
         with contextlib.suppress(ValueError):

@@ -1,6 +1,6 @@
 """What a run of switch-to-configuration has done, from its exit code and its output.
 
-The code alone does not tell: an early end has the number of the last system error, and a later 4 replaces a 2.
+The code alone does not show that: an early end has the number of the last system error, and a later 4 replaces a 2.
 Source: nixpkgs, switch-to-configuration-ng `main.rs`, and the Perl program before it.
 """
 
@@ -53,7 +53,7 @@ class Outcome(msgspec.Struct, frozen=True):
     warning: str = ""
 
     def is_excused(self, failed_before: Collection[str]) -> bool:
-        """Whether `UNITS_FAILED` has only causes that were there before. Without a named cause it has not."""
+        """Whether `UNITS_FAILED` has only causes that were there before. False if no cause is named."""
         return bool(self.units) and not self.other_causes and set(self.units) <= set(failed_before)
 
 

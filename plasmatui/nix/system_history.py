@@ -86,7 +86,7 @@ def entry_of(history: Sequence[Entry], system: str, current: int = 0) -> Entry |
 
 
 def previous(history: Sequence[Entry], facts: SystemFacts) -> Entry | None:
-    """Return the system that ran last before the present one, leaving out those that failed or never ended a trial.
+    """Return the system that ran last before the present one, skipping those that failed or never ended a trial.
 
     Systems of other tools have no mark, and count from their creation. If a newer system only waits for the next
     boot, the running one is the previous.

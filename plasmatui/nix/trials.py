@@ -20,8 +20,8 @@ def activate_argv(unit: str, toplevel: str, action: str) -> tuple[str, ...]:
     """Run `action` of a system's switch-to-configuration in a systemd unit of its own. Returns at once.
 
     "test" activates the system until the next boot; "boot" only writes the boot loader; "switch" does both. The unit
-    goes on if SSH disconnects, and remains after its end, so that its result can be read. It writes to the journal,
-    because a broken pipe would stop it half-way.
+    keeps running if SSH disconnects, and remains after its end, so that its result can be read. It writes to the
+    journal, because a broken pipe would stop it half-way.
     """
     return (
         *("systemd-run", f"--unit={unit}", "--no-block", "--quiet", "--no-ask-password"),

@@ -1,5 +1,6 @@
-"""What the learners of all booting nodes share, so that the cost for each node does not grow with their number: one
-reading of the cards that ask, one judgement of whose they are, and one edit for all cards that are known by then."""
+"""The state that all booting nodes share while their NICs are learned, so that the cost for each node does not grow
+with their number: one reading of the NICs that ask to boot, one decision on whose they are, and one edit for all NICs
+that are known by then."""
 
 from __future__ import annotations
 
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 MAX_AGE: Final = 0.5
 """Seconds for which one reading of the arrivals serves all nodes."""
 ACTIVE: Final = 5.0
-"""Seconds after its last poll for which a node is taken to look for its card."""
+"""Seconds after its last poll for which a node counts as still looking for its NIC."""
 PAUSE_PER_NODE: Final = 0.05
 MAX_PAUSE: Final = 8.0
 """Seconds between two edits. Each takes time in proportion to the inventory, and so does the pause after it."""
@@ -32,7 +33,7 @@ _Amend = Callable[[Callable[["Editor"], None]], Awaitable[object]]
 
 @dataclass(frozen=True)
 class Evidence:
-    """The nodes whose BMC or console says that a card is theirs, and that in words."""
+    """The nodes whose BMC or console says that a NIC is theirs, and a description of that."""
 
     owners: frozenset[str]
     text: str
@@ -59,7 +60,7 @@ class _Card:
 
 
 class Cards:
-    """See the module. An engine has one."""
+    """Shares the readings of booting NICs among nodes, and batches their inventory edits. An engine has one."""
 
     def __init__(self) -> None:
         self._reading = Reading()
@@ -71,7 +72,7 @@ class Cards:
         self._lock = asyncio.Lock()
 
     def read(self, node: str, inventory: Inventory, read_again: Callable[[Inventory], Reading]) -> Reading:
-        """Return the arrivals for a node that looks for its card."""
+        """Return the arrivals for a node that looks for its NIC."""
         now = self._polled[node] = time.monotonic()
         if now - self._read_at >= MAX_AGE or inventory is not self._read_with:
             self._reading = read_again(inventory)
@@ -79,11 +80,11 @@ class Cards:
         return self._reading
 
     def looks(self, node: str) -> bool:
-        """Whether an order boots a node now, and so deals with its card."""
+        """Whether an operation is booting a node now, and so takes care of its NIC."""
         return node in self._writing or time.monotonic() - self._polled.get(node, -math.inf) < ACTIVE
 
     async def write(self, node: str, mac: str, address: str, inventory: Callable[[], Inventory], amend: _Amend) -> bool:
-        """Write a card into the inventory, in one edit with those that other nodes bring meanwhile.
+        """Write a NIC into the inventory, in one edit with those that other nodes bring meanwhile.
 
         Return False if the edit failed. Any of its nodes may be the cause.
         """

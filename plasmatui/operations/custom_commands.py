@@ -1,4 +1,4 @@
-"""Custom commands from the inventory: run as an order, or as `hooks` before and after certain steps."""
+"""Custom commands from the inventory: run as an operation, or as `hooks` before and after certain steps."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ async def _act(work: NodeWork, id_: str, own: OwnCommand) -> None:
 
 
 class OwnJob:
-    """A step's command as a job that keeps running when the engine ends. `failure`: the error id if it fails."""
+    """A step's command as a job that keeps running when the engine ends. `failure` is the error id if it fails."""
 
     def __init__(self, work: NodeWork, id_: str, own: OwnCommand, failure: str) -> None:
         self._work = work

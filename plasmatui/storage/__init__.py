@@ -1,1 +1,2 @@
-"""What a running node says of its disks and file systems. Monitoring, the health gate and plans all read it here."""
+"""What a running node reports about its disks and file systems. Monitoring, the health gate and plans all read it
+here."""

@@ -1,4 +1,4 @@
-"""What is on a disk, and whether a mirror has another copy of it. It is asked only for a disk that has a fault.
+"""What is on a disk, and whether a mirror has another copy of it. This is read only for a disk that has a fault.
 
 Formats: lsblk(8), md(4), zpool-status(8), btrfs-filesystem(8).
 """
@@ -54,7 +54,8 @@ class _Listing(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class Contents:
-    """`name`: the kernel's name of the disk, "" if Linux does not see it. `text`: a clause about what it holds."""
+    """What a disk holds. `name` is the kernel's name of the disk, "" if Linux does not see it. `text` is a clause about
+    what it holds."""
 
     name: str
     text: str
@@ -89,7 +90,7 @@ class Layout:
         return Contents(clean_line(blocks[0].name, 80), text)
 
     def _uses(self, block: _Block, *, is_covered: bool | None) -> Iterator[tuple[str, bool | None]]:
-        """Yield what lies on a block device, and whether it would outlive the disk."""
+        """Yield what is stored on a block device, and whether it would outlive the disk."""
         array = raid_status.md_without(self.mdstat, block.name)
         if array is not None:
             is_covered = is_covered or array.survives
@@ -111,7 +112,8 @@ class Layout:
             yield f"an unmounted {block.fstype}", is_covered
 
     def mount_of(self, member: _Block) -> str:
-        """lsblk shows the mount point of a btrfs at only one of its disks."""
+        """Return the mount point of the btrfs that a device belongs to. lsblk shows the mount point of a btrfs at only
+        one of its disks."""
         blocks = (block for disk in self.disks or () for block in disk.walk())
         return next((each.mountpoint for each in blocks if each.uuid == member.uuid and each.mountpoint), "")
 
@@ -133,7 +135,8 @@ async def read_layout(host: Host, faulty: Sequence[DiskHealth]) -> Layout:
 
 
 def _is_same(block: _Block, disk: DiskHealth) -> bool:
-    """An NVMe drive has a block device for each namespace. Linux may have another serial number for a SAS disk."""
+    """Whether a block device belongs to a disk. An NVMe drive has a block device for each namespace. Linux may have
+    another serial number for a SAS disk."""
     if disk.serial and (block.serial or "").strip() == disk.serial:
         return True
     return block.name == disk.device or re.fullmatch(rf"{re.escape(disk.device)}n\d+", block.name) is not None

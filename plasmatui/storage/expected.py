@@ -104,8 +104,8 @@ def _expected_arrays(now: Presence, earlier: Holdings) -> dict[str, tuple[str, .
 
 
 def _of_disks(arrays: Mapping[str, tuple[str, ...]]) -> dict[str, tuple[str, ...]]:
-    """udev assembles an array of disks at each boot. One of unlocked devices or of images may need a person first, so
-    only the file system on it counts."""
+    """Return the arrays that are not made of virtual devices only. udev assembles an array of disks at each boot. One
+    of unlocked devices or of images may need a person first, so only the file system on it counts."""
     return {
         name: members for name, members in arrays.items() if not members or not all(map(_VIRTUAL_DEVICE.match, members))
     }

@@ -26,7 +26,7 @@ class FstabEntry:
 
     Attributes:
         always: each boot tries to mount it. Others are mounted on demand or by hand.
-        is_optional: the boot goes on without it, as with `nofail`.
+        is_optional: the boot continues without it, as with `nofail`.
     """
 
     source: str

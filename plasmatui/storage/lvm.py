@@ -19,7 +19,8 @@ from plasmatui.text import clean_line
 LVM: Final = "lvm"
 
 STATUS_ARGV: Final = ("env", "LC_ALL=C", "dmsetup", "status", "--noflush")
-"""Without `--noflush`, a thin pool first commits its metadata, which wakes its disks and blocks if it is full."""
+"""Print the status of all mapped devices. Without `--noflush`, a thin pool first commits its metadata, which wakes its
+disks and blocks if it is full."""
 
 _NEEDS_ROOT: Final = re.compile(rb"Permission denied|Operation not permitted|Failure to communicate with kernel")
 _TARGET: Final = re.compile(r"^(\S+): \d+ \d+ (raid|thin-pool) (.*)$", re.MULTILINE)
@@ -56,7 +57,8 @@ def _volume_name(device: str) -> str:
 
 
 def _raid_fault(name: str, raid: re.Match[str]) -> PartFault | None:
-    """Only D is a dead leg. One with `a` is synchronising, and one with `-` was split off on purpose."""
+    """Return the fault of a RAID volume with a dead leg, or None. Only D is a dead leg. One with `a` is synchronising,
+    and one with `-` was split off on purpose."""
     level, legs = raid.groups()
     dead = legs.count("D")
     if not dead:

@@ -1,6 +1,6 @@
-"""Tell the file systems that a boot has mounted by itself from those that a person or a job has mounted since.
+"""Distinguish the file systems that a boot has mounted by itself from those that a person or a job has mounted since.
 
-fstab does not show that for an entry with `nofail`: the boot tries it, and goes on if its disk is absent or locked.
+fstab does not show that for an entry with `nofail`: the boot tries it, and continues if its disk is absent or locked.
 Sources: org.freedesktop.systemd1(5) for the timestamps, crypttab(5) and lsblk(8).
 """
 
@@ -44,7 +44,8 @@ class Mount:
 
     @property
     def is_by_systemd(self) -> bool:
-        """The unit of a mount that another program has made skips the state "activating"."""
+        """Whether systemd has mounted it. The unit of a mount that another program has made skips the state
+        "activating"."""
         return self.begun < self.active
 
 
@@ -104,7 +105,8 @@ def is_mounted_by_hand(mount: Mount, boot: Boot) -> bool:
 
 
 def _was_opened_by_boot(device: str, opened: int, boot: Boot) -> bool:
-    """The devices that NixOS opens in its initrd are not in crypttab."""
+    """Whether the boot has unlocked a device by itself. The devices that NixOS opens in its initrd are not in
+    crypttab."""
     if device in boot.crypttab:
         return boot.crypttab[device]
     return opened > 0 and boot.is_before_services(opened)
@@ -175,7 +177,7 @@ async def ask_mounted_by_hand(host: Host, sources: Mapping[str, str]) -> dict[st
 
 
 async def _ask_layers(host: Host, sources: Collection[str]) -> dict[str, Layers]:
-    """A source is left out if lsblk hangs."""
+    """Return the devices below each source. A source is omitted if lsblk hangs."""
     asked = sorted(sources)
     answers = await ask_apart(host, [(*LAYERS_ARGV, source) for source in asked]) if asked else []
     outputs = {source: output_of(done) for source, done in zip(asked, answers, strict=True) if done is not None}

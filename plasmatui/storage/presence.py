@@ -34,7 +34,7 @@ _IMPORT_UNIT: Final = re.compile(r"zfs-import[-@](?!cache\.|scan\.)(.+)\.service
 """NixOS has such a unit for each pool of its configuration."""
 
 _IMPORT_ALL: Final = ("zfs-import-cache.service", "zfs-import-scan.service")
-"""Other distributions have these instead."""
+"""Other distributions have these units instead, which import all pools."""
 
 
 @dataclass(frozen=True)
@@ -43,7 +43,7 @@ class Presence:
 
     Attributes:
         mounted: the device of each mount point, also under the names that fstab has for them.
-        arrays: the members of each md array, by the array's lasting name.
+        arrays: the members of each md array, by the array's stable name.
         configured_pools: those that the node's configuration imports. None: a boot imports all that it had before.
         is_container: systemd mounts no device of fstab there (systemd-fstab-generator(8)).
         mounted_by_hand: the mount points of `optional_paths` that the boot has not brought up.
@@ -122,7 +122,8 @@ async def with_details(host: Host, presence: Presence, *, data_disks: Collection
 
 
 async def _real_paths(host: Host, paths: Sequence[str]) -> dict[str, str]:
-    """The kernel lists a mount point by its real path, which fstab may name through a symbolic link."""
+    """Return the real path of each mount point. The kernel lists a mount point by its real path, which fstab may name
+    through a symbolic link."""
     asked = [path for path in paths if "\n" not in path][:_MAX_PATHS]
     if not asked:
         return {}

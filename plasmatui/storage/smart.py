@@ -37,7 +37,7 @@ NIXOS_LINE: Final = "environment.systemPackages = [ pkgs.smartmontools ];"
 MAX_DISKS: Final = 256
 MAX_OUTPUT: Final = 1 << 20
 AT_ONCE: Final = 3
-"""Disks of one node. A connection has eight channels, and the node's other readings need some."""
+"""Disks of one node that are read at once. A connection has eight channels, and the node's other readings need some."""
 
 WORN: Final = 90
 """Percent of wear from which a disk gets a warning."""
@@ -47,7 +47,7 @@ UNCORRECTABLE: Final = "uncorrectable sectors"
 UNCORRECTED: Final = "uncorrectable errors"
 REALLOCATED: Final = "reallocated sectors"
 MANY_PENDING: Final = 100
-"""So many sectors that cannot be read are a warning even if their number does not grow."""
+"""This many sectors that cannot be read are a warning even if their number does not grow."""
 
 _NVME_TEMPERATURE: Final = 0x02
 _NVME_RELIABILITY: Final = 0x04
@@ -66,7 +66,8 @@ _ATA_COUNTS: Final = {
     197: ("Pending_Sector", PENDING),
     198: ("Uncorrect", UNCORRECTABLE),
 }
-"""A vendor may use these numbers otherwise. smartctl's drive database then gives the attribute another name."""
+"""The ATA attributes that count damage, by number. A vendor may use these numbers otherwise. smartctl's drive database
+then gives the attribute another name."""
 
 _TEMPERATURE: Final = "its temperature is out of range"
 _ASLEEP: Final = re.compile(r"Device is in .{1,40} mode")
@@ -94,7 +95,8 @@ class Device:
 
     @property
     def argv(self) -> tuple[str, ...]:
-        """The error log is asked for the counters of SAS disks, and the log `ssd` for wear."""
+        """The command that reads the disk's health. The error log is asked for the counters of SAS disks, and the log
+        `ssd` for wear."""
         kind = ("-d", self.kind) if self.kind else ()
         return ("smartctl", "--json", "-n", "standby", "-i", "-H", "-A", "-l", "error", "-l", "ssd", *kind, self.path)
 
@@ -209,7 +211,7 @@ def report_of(device: Device, done: Completed | None) -> Report:
 
 
 def why_unreadable(reports: Sequence[Report]) -> str | None:
-    """Return why a node's real disks tell no status, or None.
+    """Return why a node's real disks report no status, or None.
 
     Beside a disk that does, one without a status is usually a controller's volume, a card reader or a BMC's drive.
     """

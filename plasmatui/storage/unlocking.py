@@ -33,11 +33,11 @@ class Unlocking(Enum):
     ZFS_PASSPHRASE = auto()
     NOT_KNOWN = auto()
     AUTOMATIC = auto()
-    """Also if nothing is encrypted."""
+    """This also applies if nothing is encrypted."""
 
 
 class _Device(msgspec.Struct, frozen=True):
-    """`pkname` is the `kname` of its parent, such as /dev/dm-0 for a logical volume."""
+    """A block device. `pkname` is the `kname` of its parent, such as /dev/dm-0 for a logical volume."""
 
     name: str
     kname: str
@@ -51,7 +51,7 @@ class _Listing(msgspec.Struct, frozen=True):
 
 
 async def ask_unlocking(host: Host, in_initrd: Mapping[str, bool]) -> Unlocking:
-    """Raises `CommandError`.
+    """Return how the node's next boot unlocks its volumes. Raises `CommandError`.
 
     Args:
         in_initrd: as from `parse_crypttab`, for devices that NixOS opens in its initrd, which a node does not list.

@@ -24,8 +24,8 @@ from plasmatui.units import first_few
 STATUS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-xP")
 POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "list", "-H", "-o", "name,readonly")
 SPACE_ARGV: Final = ("env", "LC_ALL=C", "zfs", "list", "-Hp", "-d", "0", "-o", "name,used,avail")
-"""It opens only each pool's root dataset. `zpool list` would count parity and the reserve as free, and `df` leaves out
-snapshots, volumes and other datasets."""
+"""Print each pool's space. It opens only each pool's root dataset. `zpool list` would count parity and the reserve as
+free, and `df` leaves out snapshots, volumes and other datasets."""
 
 NO_MODULE: Final = re.compile(
     rb"ZFS modules (?:are not|cannot be auto-) ?loaded|/dev/zfs and /proc/self/mounts are req"
@@ -246,7 +246,7 @@ def is_absent(done: Completed | None) -> bool:
 
 
 def parse_pools(done: Completed | None) -> frozenset[str] | None:
-    """Return the imported pools from the result of `POOLS_ARGV`, or None if it does not tell."""
+    """Return the imported pools from the result of `POOLS_ARGV`, or None if it does not show them."""
     if is_absent(done):
         return frozenset()
     if done is None or done.status != 0:
@@ -270,8 +270,8 @@ class PoolSpaces:
     """The space of a node's pools.
 
     Attributes:
-        writable: by name. Nothing can fill a pool that is imported read-only, so it is left out.
-        unknown: the pools that have not told their space. problem: why not, unless they are suspended.
+        writable: by name. Nothing can fill a pool that is imported read-only, so it is omitted.
+        unknown: the pools that have not reported their space. problem: why not, unless they are suspended.
     """
 
     writable: Mapping[str, PoolSpace] = field(default_factory=dict)

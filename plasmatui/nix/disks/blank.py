@@ -17,7 +17,7 @@ EDGE: Final = 32 << 20
 """Bytes that are read at each end. The data of LUKS2 begins after 16 MiB (cryptsetup-luksFormat(8))."""
 
 Succeeds = Callable[[Sequence[str]], Awaitable[bool]]
-"""Runs a program as root on the machine, and returns whether it has ended with 0."""
+"""Runs a program as root on the machine, and returns whether it exited with status 0."""
 
 
 class Occupancy(Enum):

@@ -24,7 +24,7 @@ _ON_THE_MACHINE: Final = ("/dev/", "/nix/store/")
 
 
 def keys_in(script: str) -> tuple[str, ...]:
-    """Return the key files that must be copied to the installer. Files that the script writes itself are left out."""
+    """Return the key files that must be copied to the installer. Files that the script writes itself are omitted."""
     found = dict.fromkeys(key for match in _KEY.finditer(script) for key in match.groups() if key)
     return tuple(
         clean_line(key, 300)

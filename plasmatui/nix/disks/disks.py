@@ -21,14 +21,14 @@ LSBLK_ARGV: Final = (
     "NAME,PATH,TYPE,SIZE,MODEL,SERIAL,WWN,TRAN,ROTA,RM,RO,MOUNTPOINTS,FSTYPE,PTTYPE,LABEL,PARTLABEL,PARTTYPE,UUID",
 )
 PVS_ARGV: Final = ("pvs", "--readonly", "--reportformat", "json", "--options", "pv_name,vg_name,vg_uuid")
-"""List the volume groups, also inactive ones. Without `--readonly`, LVM may repair their metadata."""
+"""List the volume groups, including inactive ones. Without `--readonly`, LVM may repair their metadata."""
 LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-path", "-type", "l", "-printf", r"%p\t%l\n")
 """List persistent disk names. It fails if one of the directories is missing; its output is still valid."""
 
 LASTING: Final = "/dev/disk/by-id/"
 
 _BUSES: Final = ("ata-", "nvme-", "virtio-", "wwn-", "usb-", "mmc-", "memstick-", "ieee1394-", "cciss-", "pmem-")
-"""How the names begin that systemd's 60-persistent-storage.rules makes. Others, such as google-, need more rules."""
+"""Prefixes of the names that systemd's 60-persistent-storage.rules makes. Others, such as google-, need more rules."""
 _SCSI_IDS: Final = ("scsi-3", "scsi-2", "scsi-1", "scsi-0", "scsi-")
 """systemd makes only the first of these that a disk offers (scsi_id). The rules of sg3_utils make all of them."""
 
@@ -97,7 +97,7 @@ class Disk(msgspec.Struct, frozen=True):
 
     Attributes:
         path: /dev/nvme0n1; may change after a reboot. links: persistent names in /dev/disk/by-id and by-path.
-        size: bytes. serial, model: "" when not known.
+        size: bytes. serial, model: "" if unknown.
         mounted: mount points of the disk and its parts; "[SWAP]" for swap.
         contents: description for display ("gpt, 3 partitions: vfat, ext4, swap").
         virtual: virtual media of the BMC, which disappear when its session ends.
@@ -205,8 +205,8 @@ def _groups(block: _Block, member: str, volumes: dict[str, tuple[str, str]]) -> 
 
 
 def parse_links(output: str) -> dict[str, tuple[str, ...]]:
-    """Return persistent names by kernel name: {"sda": ("/dev/disk/by-id/ata-...", ...)}. Partitions, arrays and
-    volumes are left out."""
+    """Return persistent names by kernel name: {"sda": ("/dev/disk/by-id/ata-...", ...)}. Partitions, arrays and volumes
+    are omitted."""
     found: dict[str, list[str]] = {}
     for line in output.splitlines():
         name, tab, target = line.partition("\t")
@@ -329,7 +329,7 @@ def match(wanted: Sequence[str], disks: Sequence[Disk], layout: Sequence[DiskoDe
     """Find the disks that the inventory names, and compare them with disko's layout.
 
     Args:
-        wanted: `disks` of the node in the inventory. layout: disks that disko would wipe; () when not known.
+        wanted: `disks` of the node in the inventory. layout: disks that disko would wipe; () if unknown.
     """
     found: dict[str, Disk] = {}
     problems: list[DiskProblem] = []

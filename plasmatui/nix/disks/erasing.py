@@ -15,7 +15,7 @@ from plasmatui.nix.disks.disks import Disk, find_disk, is_lasting
 from plasmatui.text import clean_line
 
 SCRIPT: Final = "/run/plasmatui-erase/erase.sh"
-"""Where the script lies in the installer. It keeps its jobs beside it."""
+"""Where the script is stored in the installer. It keeps its jobs beside it."""
 
 SAMPLES: Final = 64
 """Blocks that the script marks before an erase, and reads back after it."""
@@ -123,7 +123,8 @@ def is_disk(device: Disk) -> bool:
 
 
 def _objection(disk: Disk, *, sure: bool) -> str:
-    """Return why a device must not be erased. `sure`: a person has named it by more than its place."""
+    """Return why a device must not be erased. `sure` says that a person has identified it by more than its device
+    path."""
     if disk.transport in _NETWORK:
         return f"is reached over the network ({disk.transport}), where other machines may use it"
     if disk.virtual:
@@ -184,7 +185,8 @@ def nvme_methods(controller: bytes, attached: bytes, allocated: bytes) -> tuple[
 
 
 def ata_methods(identity: bytes) -> tuple[tuple[Method, ...], str]:
-    """As `nvme_methods`, from the output of `hdparm -I`."""
+    """Return an ATA drive's own erase commands, the best first, or why there is none, from the output of `hdparm
+    -I`."""
     text = identity.decode(errors="replace")
     section = re.search(r"^Security:.*\n((?:[ \t].*\n)*)", text, re.MULTILINE)
     security = {" ".join(line.split()) for line in (section[1] if section else "").splitlines()}

@@ -26,7 +26,7 @@ def objection(name: str, layout: Part, disk: Disk) -> str:
     """Return why the disk's data may not survive, or "" if it will. For what has no signature, see `to_format`.
 
     Args:
-        name: of the disk in the layout.
+        name: the name of the disk in the layout.
     """
     content = layout.content
     if content is None or not (disk.signature or disk.table or disk.parts):

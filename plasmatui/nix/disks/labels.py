@@ -16,8 +16,9 @@ _BY_LABEL: Final = "/dev/disk/by-partlabel/"
 
 
 def other_disks(layout: Layout, there: Sequence[Disk]) -> list[Disk]:
-    """Return the disks that are no part of the layout. A second path to one of its disks has the same serial number and
-    WWN. The serial number alone would not do, since some RAID controllers and USB cases give it to all their disks."""
+    """Return the disks that are not part of the layout. A second path to one of its disks has the same serial number
+    and WWN. The serial number alone would not do, since some RAID controllers and USB cases give it to all their
+    disks."""
     own = [disk for device in layout.devices for disk in find_disk(device.device, there)]
     same = {(disk.serial, disk.wwn, disk.size) for disk in own if disk.serial and disk.transport != "usb"}
     return [disk for disk in there if disk not in own and (disk.serial, disk.wwn, disk.size) not in same]

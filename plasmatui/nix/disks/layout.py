@@ -53,7 +53,7 @@ class Part(msgspec.Struct, frozen=True):
     lvs: dict[str, Part] = {}
 
     def walk(self) -> Iterator[Part]:
-        """Yield this part, and all that lie inside it."""
+        """Yield this part, and all parts inside it."""
         yield self
         partitions = self.partitions.values() if isinstance(self.partitions, dict) else self.partitions
         for part in filter(None, (self.content, *partitions, *self.lvs.values())):

@@ -1,4 +1,4 @@
-"""Find the ZFS pools that a new system would look for in vain.
+"""Find the ZFS pools that a new system would fail to find.
 
 NixOS imports a pool only from the folder `boot.zfs.devNodes` (nixos/modules/tasks/filesystems/zfs.nix). That is
 /dev/disk/by-id by default, where udev gives no name to a disk without a serial number, such as many a virtio disk.
@@ -34,7 +34,8 @@ def pool_obstacles(folders: Mapping[str, str], layout: Layout, there: Sequence[D
 
 
 def _pools_directly_on(disk: Part) -> list[str]:
-    """A device of LUKS, LVM or md has a name by id of its own."""
+    """Return the pools on the disk itself or on its partitions. A device of LUKS, LVM or md has a name by id of its
+    own."""
     table = disk.content or Part()
     partitions = table.partitions.values() if isinstance(table.partitions, dict) else table.partitions
     contents = (table, *(partition.content for partition in partitions))

@@ -289,7 +289,7 @@ class _Stream:
 
 
 class _Snapshot(_Stream):
-    """Same as `_Stream`, for a snapshot of a running etcd or Consul."""
+    """Streams a snapshot of a running etcd or Consul into a file on this host."""
 
     async def _fill(self, sink: Callable[[bytes], Awaitable[None]]) -> None:
         work, service = self._work, self._work.site.inventory().services[self._part.service]

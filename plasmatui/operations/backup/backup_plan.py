@@ -1,7 +1,7 @@
 """Plans backups of nodes, one node at a time.
 
-Each service is stopped while its data is read, unless the order is `live`. etcd and Consul run on and write a snapshot.
-The manifest with the checksums is written last: it marks the node's part of the backup as complete.
+Each service is stopped while its data is read, unless the backup is `live`. etcd and Consul keep running and write a
+snapshot. The manifest with the checksums is written last: it marks the node's part of the backup as complete.
 """
 
 from __future__ import annotations
@@ -138,8 +138,8 @@ def waves_of(order: BackupOrder, nodes: tuple[str, ...], site: Site) -> Waves:
 
 
 async def look(order: BackupOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Choose the backup's name. Add to each plan what the node's backup contains. Leave out nodes that cannot be
-    backed up."""
+    """Choose the backup's name. Add to each plan what the node's backup contains. Skip nodes that cannot be backed
+    up."""
     from plasmatui.cluster.members import read_groups
 
     inventory = site.inventory()
@@ -163,7 +163,7 @@ async def look(order: BackupOrder, plans: tuple[NodePlan, ...], site: Site) -> t
 
 
 def _problem(order: BackupOrder, site: Site) -> str:
-    """Return why the order cannot run on any node, or ""."""
+    """Return why the backup cannot run on any node, or ""."""
     known = site.inventory().services
     if not Path(order.directory).is_absolute():
         return f"the directory {order.directory!r} is not absolute"

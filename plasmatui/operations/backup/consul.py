@@ -58,7 +58,7 @@ def load_step(name: str) -> Step:
 
 
 async def _leader(site: Site, name: str, asked: Iterable[str]) -> str:
-    """Return the node of the leader. Snapshots are its own, and a server that passes a request for one on hides why it
+    """Return the leader's node. Only the leader makes snapshots, and a server that forwards such a request hides why it
     fails. Needs no token. Raises `ServiceError`."""
     from plasmatui.cluster.consul import LEADER
     from plasmatui.cluster.errors import REJECTED, ServiceError
@@ -73,7 +73,7 @@ async def _leader(site: Site, name: str, asked: Iterable[str]) -> str:
 
 
 async def refusal(site: Site, name: str) -> str:
-    """Return why there is no snapshot, "" if there is. Only a management token gets one."""
+    """Return why Consul gives no snapshot, or "" if it does. Only a management token gets one."""
     from plasmatui.cluster.errors import ServiceError
 
     clients = site.cluster()

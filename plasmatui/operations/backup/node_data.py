@@ -52,7 +52,7 @@ class NodeData(msgspec.Struct, frozen=True):
 
 
 async def look_at(host: Host, services: Sequence[Service]) -> NodeData:
-    """Query a node.
+    """Read from a node what its backup would contain.
 
     Raises:
         NodeFailedError: "data-missing": a service has no data directory there.

@@ -107,7 +107,7 @@ def chosen(order: RecoverClusterOrder, nodes: Collection[str], site: Site) -> Ba
 async def look(
     order: RecoverClusterOrder, plans: tuple[NodePlan, ...], site: Site
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Choose the backup. Add to each plan what the node gets. Leave out nodes that the backup does not contain."""
+    """Choose the backup. Add to each plan what the node gets. Skip nodes that the backup does not contain."""
     names = tuple(plan.node for plan in plans)
     order = RecoverClusterOrder(order.backup or usual_directory(site.inventory()))
     try:

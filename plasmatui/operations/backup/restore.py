@@ -374,8 +374,8 @@ async def put_back(work: NodeWork, item: Item, error: NodeFailedError) -> None:
 
 
 async def move_back(work: NodeWork, item: Item, *, well: bool) -> None:
-    """Run the step `put-back-NAME`, which cannot be cancelled. `well`: the service must be healthy afterwards, if it
-    was running.
+    """Run the step `put-back-NAME`, which cannot be cancelled. With `well`, the service must be healthy afterwards, if
+    it was running.
 
     Raises:
         NodeFailedError: the earlier state was not restored.

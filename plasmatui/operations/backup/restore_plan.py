@@ -53,8 +53,8 @@ def manifest_of(backup: str, node: str, site: Site) -> NodeManifest:
 
 
 def parts_of(manifest: NodeManifest, services: tuple[str, ...], *, group: bool = False) -> tuple[Part, ...]:
-    """Return the archives to restore: those requested, or those of all services. `group`: also snapshots, from which
-    all members of a raft group are restored."""
+    """Return the archives to restore: those requested, or those of all services. With `group`, also return snapshots,
+    from which all members of a raft group are restored."""
     data = tuple(part for part in manifest.parts if part.service != CONFIGURATION and (group or part.codec != SNAPSHOT))
     return tuple(part for part in data if not services or part.service in services)
 
@@ -230,7 +230,7 @@ def waves_of(order: RestoreOrder, nodes: tuple[str, ...], site: Site) -> Waves:
 
 
 async def look(order: RestoreOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan what would be restored. Leave out nodes that the backup does not contain."""
+    """Add to each plan what would be restored. Skip nodes that the backup does not contain."""
     if not order.backup:
         usual = Path(usual_directory(site.inventory()))
         try:

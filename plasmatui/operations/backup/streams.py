@@ -66,7 +66,7 @@ class Copying:
             self._task.cancel()
 
     async def run(self) -> None:
-        """Copy.
+        """Run the copy.
 
         Raises:
             NodeLeftError: the operation was cancelled.

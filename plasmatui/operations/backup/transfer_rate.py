@@ -10,7 +10,7 @@ from plasmatui import units
 
 
 class Gauge:
-    """Progress of one stream, in bytes.
+    """Shows the progress of one stream in bytes, and limits its rate.
 
     Args:
         bandwidth: limit in bits per second; 0: no limit.

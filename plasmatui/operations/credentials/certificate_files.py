@@ -95,7 +95,7 @@ async def certificate_at(host: Host, path: str) -> Certificate | None:
 
 
 async def digests(host: Host, *paths: str) -> dict[str, str]:
-    """Return the SHA-256 of each file in hexadecimal. Missing files are left out. Raises CommandError."""
+    """Return the SHA-256 of each file in hexadecimal. Missing files are omitted. Raises CommandError."""
     ran = await host.run(("sha256sum", "--", *paths), limit=LIMIT)
     lines = (line.split(None, 1) for line in ran.out.decode(errors="replace").splitlines())
     return {words[1].strip(): words[0] for words in lines if len(words) == 2}

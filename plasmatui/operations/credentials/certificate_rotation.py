@@ -28,8 +28,8 @@ from plasmatui.operations.runner.ssh import system
 
 
 async def look(order: CertsRotateOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[NodePlan, ...]:
-    """Add to each plan the node's current certificate. Leave out nodes whose certificate cannot be rotated. Raft
-    leaders come last."""
+    """Add to each plan the node's current certificate. Skip nodes whose certificate cannot be rotated. Raft leaders
+    come last."""
     inventory = site.inventory()
     try:
         problem = await asyncio.to_thread(pairs.why_not, inventory, reference(order.passphrase))

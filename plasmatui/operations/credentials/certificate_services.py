@@ -169,7 +169,7 @@ async def _restart(work: NodeWork, service: str) -> None:
 
 
 async def _failed(work: NodeWork, service: str) -> NodeFailedError:
-    """Return the journal lines of a unit that does not start."""
+    """Return the error for a unit that does not start, with its journal lines."""
     unit = work.site.inventory().services[service].unit_name
     argv = ("journalctl", "--output=cat", "--lines=6", "--no-pager", f"--unit={unit}")
     output = (await system(work).run(argv, limit=SYSTEMCTL_LIMIT)).out.decode(errors="replace").splitlines()

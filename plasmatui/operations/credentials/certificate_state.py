@@ -53,7 +53,7 @@ class Found:
 
 
 async def find(node: str, site: Site, files: NodeFiles, *, strict: bool = True) -> Found:
-    """Query a node.
+    """Read the state of a node's certificate and of the services that use it.
 
     Args:
         strict: its services must be healthy, except for their certificates. Otherwise the effect of a new

@@ -1,4 +1,4 @@
-"""New certificates for nodes. `certificates_work` is imported on first use, because it adds 50 ms to the engine's
+"""New certificates for nodes. `certificate_rotation` is imported on first use, because it adds 50 ms to the engine's
 start."""
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from plasmatui.operations.runner.site_access import Site
 
 
 async def look(order: CertsRotateOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan the node's current certificate. Leave out nodes whose certificate cannot be rotated. Raft
-    leaders come last."""
+    """Add to each plan the node's current certificate. Skip nodes whose certificate cannot be rotated. Raft leaders
+    come last."""
     from plasmatui.operations.credentials import certificate_rotation
 
     return order, await certificate_rotation.look(order, plans, site)

@@ -23,8 +23,8 @@ def shut_out(node: str, inventory: Inventory, configuration: Configuration | Non
     Reads files.
 
     Args:
-        configuration: of the new system; None while it is unknown.
-        boots: the node will still boot its installer, from the published image.
+        configuration: that of the new system; None while it is unknown.
+        boots: the node has yet to boot its installer, from the published image.
     """
     public = _public(inventory)
     if not public:

@@ -32,10 +32,10 @@ from plasmatui.operations.runner.timeouts import ASK_LIMIT
 from plasmatui.paths import UnsafeDirectoryError, make_private, portable
 
 LENGTH = 16
-"""The most that every IPMI BMC stores (IPMI 2.0, section 22.30)."""
+"""The longest password that every IPMI BMC stores (IPMI 2.0, section 22.30)."""
 _KINDS = ("abcdefghijkmnopqrstuvwxyz", "ABCDEFGHJKLMNPQRSTUVWXYZ", "23456789", "-_")
 SETTLE = 2.0
-"""Seconds that a BMC gets to take the old password back."""
+"""Seconds to wait for a BMC to apply the restored old password."""
 
 
 def new_password() -> str:
@@ -91,7 +91,7 @@ def _naming(node: str, file: str, site: Site) -> Change:
 async def look(
     order: SetBmcPasswordOrder, plans: tuple[NodePlan, ...], site: Site
 ) -> tuple[SetBmcPasswordOrder, tuple[NodePlan, ...]]:
-    """Leave out nodes whose change would lock others out, or could not be written to the inventory."""
+    """Skip nodes whose change would lock others out, or could not be written to the inventory."""
     bmcs, flake = site.inventory().bmcs, site.inventory().flake_directory
     public = flake is not None and _directory(order, site).resolve().is_relative_to(flake)
     accounts = Counter((bmc.address, bmc.port, bmc.username) for bmc in bmcs.values())
@@ -161,7 +161,7 @@ async def _earlier_password(work: NodeWork, order: SetBmcPasswordOrder) -> str:
 
 
 def _unproven(work: NodeWork, noted: bytes | None, order: SetBmcPasswordOrder) -> str:
-    """Return the file of a password that was sent and never proven, "" for none."""
+    """Return the file of a password that was sent and never verified, "" for none."""
     file = os.fsdecode(noted or b"")
     if noted is None and work.again:  # versions up to 0.3 noted nothing
         name = re.compile(re.escape(f"{work.node}-{work.mark.rstrip(string.digits)}") + "[0-9]+")
@@ -234,7 +234,8 @@ def _write(work: NodeWork, directory: Path) -> str:
 
 
 async def _refusal(work: NodeWork, password: Secret | None) -> BmcError | None:
-    """Log in anew, and return why that failed. None as password: the inventory's."""
+    """Log in with a new session, and return why that failed, or None. If `password` is None, the inventory's is
+    used."""
     session = work.site.machines.own_session(work.node, password)
     try:
         await retried(session.connect)
@@ -246,7 +247,7 @@ async def _refusal(work: NodeWork, password: Secret | None) -> BmcError | None:
 
 
 async def _verify(work: NodeWork, session: Controller, new: Secret, answer: Answer, refusal: str) -> None:
-    """Raises `NodeFailedError`, which says which password works, if the new one does not."""
+    """Check that the new password works. If not, raise a `NodeFailedError` that says which password does."""
     if await _which(work, session, new, answer) is Which.OLD:
         why = refusal or f"{work.node}: its BMC rejects a login with the new password"
         raise NodeFailedError("rejected", f"{why}. The old password still works, and stays in the inventory")
@@ -271,7 +272,8 @@ async def _which(work: NodeWork, session: Controller, new: Secret, answer: Answe
 
 
 async def _put_back(work: NodeWork, session: Controller) -> bool:
-    """Whether the old password could be restored. The BMC may have cut the new one short, and kept the session."""
+    """Set the old password again, and return whether it works. The BMC may have truncated the new one, and kept the
+    session."""
     try:
         await session.set_password(await secret_of(session.target.password, work.node))
     except BmcError as error:

@@ -40,7 +40,8 @@ SWITCH, STOP = "switch", "stop"
 async def look(
     order: SshKeysRotateOrder, plans: tuple[NodePlan, ...], site: Site
 ) -> tuple[SshKeysRotateOrder, tuple[NodePlan, ...]]:
-    """See `ssh_keys.look`."""
+    """Choose the new key's file, and add to each plan the node's current keys and which other hosts must accept the new
+    one."""
     key = site.inventory().ssh.key
     if key and not (order.old and order.new):
         new = order.new or await asyncio.to_thread(next_path, key, units.stamp()[:8])
@@ -75,8 +76,8 @@ def _problem(order: SshKeysRotateOrder) -> str:
 
 
 async def _look(order: SshKeysRotateOrder, plan: NodePlan, site: Site) -> NodePlan:
-    """Query one node. Leave it out if it does not answer: otherwise it would stop the others. If it refuses the old key
-    it stays in the plan: its part fails, and the key is not switched."""
+    """Query one node. Skip it if it does not answer: otherwise it would stop the others. If it refuses the old key it
+    stays in the plan: its part fails, and the key is not switched."""
     from plasmatui.remote.connection_errors import ConnectError, Why
 
     steps = ssh_keys_plan.steps(order, plan.node, site)
@@ -125,7 +126,7 @@ def _other_hosts(site: Site) -> tuple[str, ...]:
 
 
 async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
-    """See `ssh_keys.rotate`."""
+    """Install the new key on the node, then remove the old one."""
     if not order.old or not order.new:
         raise NodeFailedError("refused", f"{work.node}: the operation names no keys. Make a plan for it first")
     await work.act("make-key", lambda: _make(work, order))
@@ -189,7 +190,8 @@ async def _keys_of(site: Site, node: str, key: str) -> str:
 
 
 async def _add(work: NodeWork, order: SshKeysRotateOrder, old: str, new: str) -> None:
-    """Raises NodeFailedError, CommandError: the node cannot be reached, or another program manages the file."""
+    """Add the new key to the node's authorized keys. Raises NodeFailedError, CommandError: the node cannot be reached,
+    or another program manages the file."""
     async with login(work.site, work.node, order.new if _switched(work, order) else order.old) as host:
         path, text = await read_keys(host)
         changed = with_key(text, old, new)

@@ -1,4 +1,5 @@
-"""New provisioning key. `sshkeys_work` is imported on first use, because it adds 50 ms to the engine's start."""
+"""Rotates the provisioning key. `ssh_key_rotation` is imported on first use, because it adds 50 ms to the engine's
+start."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Gives a node that was installed without it the host key of its initrd, once its profile says `disk_unlock: ssh`.
+"""Sends the host key of its initrd to a node that was installed without one, once its profile says `disk_unlock: ssh`.
 
 NixOS cannot write the boot loader's entries for a system whose initrd lacks that file (install-grub.pl: "failed to
 create initrd secrets").
@@ -63,7 +63,7 @@ async def _send(work: NodeWork) -> None:
 
 
 async def _has_key(work: NodeWork) -> bool:
-    """Only a clear "no" lets a key be written."""
+    """Whether the node has the key. Only a clear "no" lets a key be written."""
     argv = ("test", "-s", initrd.HOST_KEY_PATH)
     ran = await ask(system(work), argv, limit=LIMIT)
     if ran.status not in (0, 1):

@@ -27,11 +27,12 @@ _UNSEEN: Final = (
 )
 
 PROMPT_GRACE: Final = 30.0
-"""Seconds that a prompt may stand before the node is held. Clevis answers it by itself, once the network is up."""
+"""Seconds that a prompt may be shown before the node is held. Clevis answers it by itself, once the network is up."""
 
 UNLOCK_GRACE: Final = 180.0
-"""The same while we try to unlock. A switch port blocks for 30 s after the link comes up (IEEE 802.1D), DHCP clients
-then repeat their request after up to 64 s (RFC 2131, 4.1), and large network cards load firmware first."""
+"""Seconds that a prompt may be shown while we try to unlock the disk. A switch port blocks for 30 s after the link
+comes up (IEEE 802.1D), DHCP clients then repeat their request after up to 64 s (RFC 2131, 4.1), and large NICs load
+firmware first."""
 
 
 class _NeedsPersonError(Exception):
@@ -39,7 +40,7 @@ class _NeedsPersonError(Exception):
 
 
 async def answers_while(work: NodeWork, answers: Coroutine[object, object, None], look: Callable[[], None]) -> None:
-    """Wait until the machine answers, and check its boot whenever there is news about it.
+    """Wait until the machine answers, and check its boot whenever that changes.
 
     Raises: whatever `answers` or `look` raises.
     """
@@ -66,8 +67,8 @@ async def wait_for_system(
     look: Callable[[], None] = lambda: None,
     on_try: OnTry = lambda _: None,
 ) -> None:
-    """Wait until the installed system answers on SSH, and open its disk on the way. The time for which the node is
-    held does not count. For a boot that an order has started, use `wait_for_boot`.
+    """Wait until the installed system answers on SSH, and open its disk on the way. The time for which the node is held
+    does not count. For a boot that an operation has started, use `wait_for_boot`.
 
     Args:
         other_than: the id of the boot before. look: checks the boot, as in `answers_while`; not while it is locked.
@@ -156,7 +157,7 @@ class _Wait:
         boot = self._work.site.boots.current(self._work.node)
         if boot is not None and boot.passphrase_prompt and self._down.is_set():
             return f'is waiting for the passphrase of its disk ("{boot.passphrase_prompt}")'
-        typed = self._prompted.is_set()  # the console has shown the prompt, and that the boot went on
+        typed = self._prompted.is_set()  # the console has shown the prompt, and that the boot continued
         return "is waiting for the passphrase of its disk" if self._unlocker.rejected and not typed else ""
 
     def _is_locked(self) -> bool:
@@ -176,7 +177,8 @@ class _Wait:
         return True
 
     def _may_be_locked(self, error: CommandError) -> bool:
-        """Whether a node that the wait has given up on stands at a prompt, or may do so where no console shows it."""
+        """Whether a node that the wait has given up on is waiting at a prompt, or may do so where no console shows
+        it."""
         if self._prompt_text():
             return True
         work, inventory = self._work, self._work.site.inventory()
@@ -191,7 +193,7 @@ class _Wait:
 
         Args:
             doubt: where no prompt was seen, the error to raise if the person finds none either.
-            patience: seconds for which an order with `--yes` stays held, since somebody may be at the console.
+            patience: seconds for which an operation with `--yes` stays held, since somebody may be at the console.
         """
         work, node = self._work, self._work.node
         failures = "".join(f" Unlocking failed: {reason}." for reason in self._unlocker.failures.values())

@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 INTERVAL: Final = 5.0
 
 REFUSED_LOGIN_INTERVAL: Final = 15.0
-"""sshd shuts a host out that keeps failing to log in (PerSourcePenalties)."""
+"""Seconds between attempts after a refused login. sshd shuts a host out that keeps failing to log in
+(PerSourcePenalties)."""
 
 OPEN_TIMEOUT: Final = 120.0
 """Seconds for trying a passphrase. cryptsetup aims at 2 s for each of up to 32 key slots (cryptsetup-luksFormat(8))."""
@@ -105,7 +106,8 @@ async def is_in_initrd(node: str, site: Site) -> bool:
 
 
 async def initrd_asks(node: str, inventory: Inventory, hosts: Callable[[], Hosts]) -> bool:
-    """The same for monitoring, which has no `Site`."""
+    """Whether the node's initrd answers on SSH and asks for the passphrase. This variant is for monitoring, which has
+    no `Site`."""
     if not has_keys(inventory, node):
         return False
     try:

@@ -28,11 +28,12 @@ PACE: Final = 1.0
 
 SETTINGS: Final = "/run/plasmatui/{}.env"
 DROP_IN: Final = "/run/systemd/system/{}.d/50-plasmatui-join.conf"
-"""The settings last until the next boot. An etcd that already has data ignores these variables."""
+"""The systemd drop-in that loads the settings. The settings last until the next boot. An etcd that already has data
+ignores these variables."""
 
 
 def join_steps(node: str, site: Site) -> tuple[Step, ...]:
-    """Return two steps for each etcd in which the node votes. etcds that systemd does not run are left out."""
+    """Return two steps for each etcd in which the node votes. An etcd that systemd does not run is skipped."""
     found: list[Step] = []
     for service in services(node, site):
         name = service.name

@@ -90,7 +90,7 @@ async def seen(work: NodeWork, service: Service) -> RaftSeen:
 
 
 async def take(work: NodeWork, service: Service) -> AsyncIterator[bytes]:
-    """Save a snapshot of the node's member.
+    """Yield a snapshot of the node's member.
 
     Raises:
         NodeFailedError: "backup-failed": the transfer broke off, or the checksum is wrong.

@@ -31,7 +31,7 @@ def steps(order: AddOrder, node: str, site: Site) -> tuple[Step, ...]:
 
 
 async def look(order: AddOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Leave out nodes that cannot join now. For the others, add which leader they would join through."""
+    """Skip nodes that cannot join now. For the others, add which leader they would join through."""
     groups = await groups_now(site)
     found = []
     for plan in plans:

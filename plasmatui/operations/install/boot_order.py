@@ -1,4 +1,4 @@
-"""Makes the firmware boot the disk that was just installed. What cannot be arranged goes into the result."""
+"""Makes the firmware boot the disk that was just installed. What cannot be set is reported in the node's result."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def arranged(work: NodeWork) -> Arranged:
 
 
 async def boot_from(work: NodeWork, disks: Sequence[str], configuration: Configuration | None = None) -> None:
-    """Run `STEP` for these devices. Without a configuration, the installer has set the firmware's order itself."""
+    """Run `STEP` for these devices. Without a configuration, the installer has set the firmware's boot order itself."""
 
     async def arrange() -> None:
         problems, cold = list[str](), False
@@ -84,12 +84,13 @@ async def boot_from(work: NodeWork, disks: Sequence[str], configuration: Configu
 
 
 async def _order_firmware(work: NodeWork, disks: Sequence[str], configuration: Configuration) -> tuple[str, ...]:
-    """Put these devices before all other disks in the UEFI boot order. Return why that is not so. May be repeated."""
+    """Put these devices before all other disks in the UEFI boot order. Return warnings if that was not achieved. It is
+    safe to repeat."""
     host, inventory = installer(work), work.site.inventory()
 
     async def read(argv: Sequence[str]) -> str:
         if not (ran := await host.run(argv, limit=TIMEOUT, check=True)).out.strip():
-            raise NoAnswerError(work.node, argv, ran)  # an order that is made from nothing would drop all other entries
+            raise NoAnswerError(work.node, argv, ran)  # a boot order made from nothing would drop all other entries
         return ran.out.decode(errors="replace")
 
     if (hardware := (await look_at(work.node, host, inventory)).hardware).uefi is False:
@@ -124,10 +125,10 @@ async def _order_firmware(work: NodeWork, disks: Sequence[str], configuration: C
 
 
 async def _end_override(work: NodeWork) -> bool:
-    """End an override that would boot the installer again. Return whether the BMC had to be set to the disk for that.
+    """Clear an override that would boot the installer again. Return whether the BMC had to be set to the disk for that.
 
     VirtualBMC 3.3.0 makes the chosen device the domain's only one, and ignores "none". A running domain keeps its old
-    device, also through a reboot, and the BMC goes on reporting that.
+    device, also through a reboot, and the BMC keeps reporting that.
     """
     bmc = work.controller()
     if (kept := await bmc.boot_device()) is None or kept.device not in _INSTALLERS:

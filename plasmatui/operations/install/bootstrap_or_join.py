@@ -69,7 +69,7 @@ async def fitted(work: NodeWork, source: Source) -> dict[str, bytes]:
 
 
 async def _groups(site: Site) -> tuple[RaftGroup, ...]:
-    """Return the groups that this file configures."""
+    """Return the groups that `cluster-config.json` configures."""
     from plasmatui.cluster.members import read_groups
 
     known = site.inventory().services

@@ -34,7 +34,7 @@ LEAVES = "what was copied stays in the node's store, and a retry continues from 
 
 
 def closure_steps(node: str, site: Site, *, substitute: bool = False) -> tuple[Step, ...]:
-    """Return the steps: build, copy. `substitute`: the node fetches what its binary caches have."""
+    """Return the steps: build, copy. With `substitute`, the node fetches what its binary caches have."""
     there = builds_itself(node, site.inventory())
     return (
         Step(
@@ -142,8 +142,8 @@ async def _copy(work: NodeWork, run: JobRun, log: BuildLog, toplevel: str, subst
 
 
 async def pinned_ssh(work: NodeWork, host: Host, later_port: int | None = None) -> dict[str, str]:
-    """Connect, and return the environment for programs that call ssh. Their ssh goes the same way, and accepts only the
-    host key that was checked here. `later_port`: see `write_wrapper`."""
+    """Connect, and return the environment for programs that call ssh. Their ssh takes the same route, and accepts only
+    the host key that was checked here. `later_port`: see `write_wrapper`."""
     directory, path = work.site.jobs / str(work.number) / work.node / "ssh", tool_path(work.site.inventory())
     await host.wrapper(directory, path, later_port)
     return flake.copy_environment(environment(work.site.inventory()), front=str(directory), path=path)

@@ -1,4 +1,4 @@
-"""Keeps an installation with the source that was confirmed: the locked flake, plus the files that plasmatui wrote
+"""Makes an installation use the source that was confirmed: the locked flake, plus the files that plasmatui has written
 for the node since."""
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from plasmatui.pxe.render.site import SiteError
 
 async def add_hardware(work: NodeWork, *, written: bool) -> bool:
     """Build from now on with the files that plasmatui wrote for the node: its hardware, and the configuration of a
-    generated flake. Return whether that is another source. To lock the flake again would also take what others have
+    generated flake. Return whether that changes the source. Locking the flake again would also pick up what others have
     saved since, so the locked one is copied.
 
     Args:
@@ -69,7 +69,8 @@ def _newer_files(node: str, inventory: Inventory, directory: Path, locked: Path)
 
 
 async def record_layout(work: NodeWork) -> None:
-    """Write into a generated flake the layout with which the node's disks were just formatted. It then stays."""
+    """Write into a generated flake the layout with which the node's disks were just formatted. The flake keeps that
+    layout from then on."""
     flake = work.flake
     source = Path(flake.path, flake.directory) if flake else work.site.inventory().flake_directory
     installed = await asyncio.to_thread(layouts_in, source, [work.node])

@@ -27,7 +27,7 @@ FORMAT: Final = "format"
 
 @dataclass(frozen=True)
 class Formatted:
-    """A data disk, or a partition of it, that disko would format. `name`: a path that lasts, if it has one."""
+    """A data disk, or a partition of it, that disko would format. `name` is a stable path, if it has one."""
 
     name: str
     disk: Disk
@@ -40,7 +40,7 @@ class Formatted:
 
 
 async def read_occupancy(host: Host, device: Device) -> Occupancy:
-    """Raises CommandError."""
+    """Find out whether a device is blank. Raises CommandError."""
 
     async def succeeds(argv: Sequence[str]) -> bool:
         return (await ask(host, argv, limit=READ_TIMEOUT, sudo=True)).status == 0

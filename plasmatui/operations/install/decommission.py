@@ -150,7 +150,7 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
             )
         await _leave_cluster(work)
         if order.erase:
-            work.tell(LifecycleChanged(Lifecycle.RETIRED))  # also if the erase fails, it is no longer in service
+            work.tell(LifecycleChanged(Lifecycle.RETIRED))  # even if the erase fails, it is no longer in service
             await erase(work, confirmed)
         await switch_off(work, soft=True)
         await work.act(FORGET_KEY.id, lambda: site.hosts().keys.remove(node))

@@ -26,8 +26,8 @@ class _Fingerprint(NamedTuple):
 
 @dataclass(frozen=True)
 class LayoutDisks:
-    """One reading. `by_name`: the disks behind each device of the layout. `uuids`: those of their contents.
-    `not_blank`: see `read_formatted`."""
+    """One reading of a layout's disks. `by_name` has the disks behind each device of the layout, and `uuids` the UUIDs
+    of their contents. `not_blank` names the devices from `read_formatted` that are not known to be blank."""
 
     by_name: dict[str, list[_Fingerprint]]
     uuids: dict[str, list[tuple[str, ...]]]
@@ -35,7 +35,7 @@ class LayoutDisks:
 
 
 async def read_layout_disks(work: NodeWork, layout: Layout) -> LayoutDisks:
-    """Raises `CommandError` or `NodeFailedError`."""
+    """Read the layout's disks from the installer. Raises `CommandError` or `NodeFailedError`."""
     host = installer(work)
     there = await read_disks(work.node, host)
     by_name, uuids = {}, {}
@@ -56,7 +56,7 @@ async def why_disks_differ(work: NodeWork, layout: Layout, checked: LayoutDisks)
     except CommandError as error:
         raise NodeFailedError(error.id, f"{error.message}. {outcome.capitalize()}.") from None
     changed = {name for name, disks in now.by_name.items() if disks != checked.by_name[name]}
-    if not is_repeated:  # an interrupted wipe may have gone on after the check
+    if not is_repeated:  # an interrupted wipe may have continued after the check
         changed |= {name for name, uuids in now.uuids.items() if uuids != checked.uuids[name]}
         changed |= now.not_blank - checked.not_blank
     if not changed:

@@ -42,7 +42,7 @@ LIMIT = 30.0
 RUNNING_LIMIT = 10.0
 """Seconds for a running system to list its disks for a plan."""
 HEALTH_LIMIT = 10.0
-"""Seconds for the disks to tell their SMART status."""
+"""Seconds for the disks to report their SMART status."""
 CLEAR_LIMIT = 600.0
 """Seconds to write some hundred megabytes to each disk of a machine."""
 
@@ -91,8 +91,8 @@ async def read_disks(node: str, host: Host) -> tuple[nix_disks.Disk, ...]:
 
 
 async def running_disks(node: str, site: Site) -> tuple[Disk, ...]:
-    """Return the node's disks from the inventory, with details from its running system. Only names if it does not
-    answer in time."""
+    """Return the node's disks from the inventory, with details from its running system. Return only the names if it
+    does not answer in time."""
     wanted = site.inventory().nodes[node].disks
     try:
         async with asyncio.timeout(RUNNING_LIMIT):

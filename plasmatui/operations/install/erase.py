@@ -41,7 +41,7 @@ CHECK_TIMEOUT: Final = 300.0
 """Seconds for checking the installer, and again for asking all drives what they can do."""
 
 SILENCE: Final = 600.0
-"""Seconds for which the installer may be out of reach during an erase."""
+"""Seconds for which the installer may be unreachable during an erase."""
 
 INTERVAL: Final = 2.0
 
@@ -50,7 +50,8 @@ ERASE, KEEP = "erase", "keep"
 
 
 class Account(msgspec.Struct, frozen=True):
-    """Every disk of a machine, in words with its serial number: those that are erased, and the rest with the reason."""
+    """Describes every disk of a machine, with its serial number: those that are erased, and the rest with the
+    reason."""
 
     erased: tuple[str, ...] = ()
     rest: tuple[str, ...] = ()
@@ -174,7 +175,7 @@ async def erase(work: NodeWork, confirmed: NodeDisks) -> None:
 
 
 def account_of(work: NodeWork) -> Account:
-    """Return the account of the erase that this run or an earlier one has begun."""
+    """Return the summary of the erase that this run or an earlier one has begun."""
     step = work.history.last(STEP)
     return msgspec.json.decode(step.value, type=Account) if step is not None and step.value else Account()
 
@@ -235,7 +236,7 @@ async def task_of(host: Host, disk: nix_disks.Disk) -> Task:
 
 
 async def start(host: Host, tasks: Sequence[Task]) -> None:
-    """Begin to erase disks. It goes on without the connection."""
+    """Start erasing disks. The erase continues even if the connection is lost."""
     await host.run(("mkdir", "-p", SCRIPT.rpartition("/")[0]), limit=LIMIT, check=True)
     await host.put(erasing.script(), SCRIPT, mode=0o600, limit=LIMIT)
     await host.run(("bash", SCRIPT, *erasing.start_arguments(tasks)), limit=CHECK_TIMEOUT, check=True)
@@ -250,7 +251,7 @@ async def _follow(work: NodeWork, cancelled: asyncio.Event, expected: int) -> bo
     """Wait until at least `expected` disks, and all that were begun, are erased. Audit the result of each.
 
     Raises:
-        NodeFailedError: a disk was not erased. CommandError: the installer is out of reach.
+        NodeFailedError: a disk was not erased. CommandError: the installer is unreachable.
         NodeLeftError: the operation was cancelled.
     """
     audited: set[int] = set()
@@ -318,7 +319,8 @@ def _record(work: NodeWork, disk: str, result: str) -> None:
 
 
 def _unknown(work: NodeWork, why: str) -> NodeFailedError:
-    """Nobody is asked whether the step was done: that answer would retire a machine whose disks nobody has checked."""
+    """Return the error for an erase whose outcome is unknown. Nobody is asked whether the step was done: that answer
+    would retire a machine whose disks nobody has checked."""
     again = f"To erase them again, run `plasmatui decommission {work.node} --erase`"
     return NodeFailedError(FINDING, f"{work.node}: it is unknown whether its disks are erased, because {why}. {again}")
 
@@ -327,7 +329,7 @@ async def runs_idle_installer(work: NodeWork) -> bool:
     """Whether the node runs its installer, as it does after an erase that has failed.
 
     Raises:
-        NodeFailedError: it still erases a disk, which a cut of the power might leave locked.
+        NodeFailedError: it is still erasing a disk, which a power cut might leave locked.
     """
     boot = work.site.boots.current(work.node)
     if boot is None or boot.outcome != "installer-up":

@@ -79,8 +79,8 @@ def _is_ours(path: Path) -> bool:
 
 
 def note(seen: Seen, disks: Collection[str], macs: Collection[str]) -> str:
-    """Return a note for a plan. `disks`: kernel names of the disks to install on. `macs`: of the network cards in
-    the inventory."""
+    """Return a note about the hardware for a plan. `disks` are the kernel names of the disks to install on, and `macs`
+    the addresses of the NICs in the inventory."""
     there = {card.mac for card in seen.hardware.cards}
     missing = ", ".join(mac for mac in macs if there and mac not in there)
     where = f"; it goes into nodes/{seen.file.parent.name}/{FILE} of the flake" if seen.file is not None else ""

@@ -226,7 +226,7 @@ async def prepare(work: NodeWork, *, boots: bool = True, kexec: bool = False) ->
     """Run everything that can fail before a machine is changed: programs, flake, build, secrets.
 
     Args:
-        boots: the node will still boot its installer. kexec: its running system will still start it.
+        boots: the node has yet to boot its installer. kexec: its running system has yet to start it.
     """
     tools = await find_tools(work)
     configuration = await work.look("check-flake", lambda: _configuration(work, boots=boots, kexec=kexec))
@@ -246,7 +246,7 @@ async def prepare_during(work: NodeWork, boot: Callable[[], Awaitable[None]]) ->
             work.progress(text)
 
     async def built() -> Prepared:
-        with work.unlimited():  # it may be in a queue, and each call of nix has a limit of its own
+        with work.unlimited():  # it may be in a queue, and each call of nix has a timeout of its own
             result = await building
         keys = configuration.disk_keys(await asyncio.to_thread(script_text, result.script))
         whole = source if keys == configuration.disk_keys() else await _secrets(work, configuration, result.script)
@@ -311,8 +311,8 @@ async def _check_installer(work: NodeWork) -> None:
 
 
 async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[nix_disks.Disk, ...]) -> Prepared:
-    """Write the machine's hardware, and what its boot has taught, into the configuration. Check the result, and build
-    again if it has changed."""
+    """Write the machine's hardware, and what was learned from its boot, into the configuration. Check the result, and
+    build again if it has changed."""
     without = work.history.was_begun("install") and not work.history.was_begun("check-hardware")  # begun by 0.1.0
     if work.history.was_done("install") or without:
         work.done_before("check-hardware")

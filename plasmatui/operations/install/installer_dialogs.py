@@ -12,9 +12,9 @@ from plasmatui.watch.console.screen import SerialScreen
 
 _WIDTH: Final = 240
 _HEIGHT: Final = 120
-"""Most pieces of text between a dialog's title and its end."""
+"""Maximum number of pieces of text between a dialog's title and its end."""
 _BELOW: Final = 6
-"""Most different lines after its buttons: the border, a line of help, a status line."""
+"""Maximum number of distinct lines after a dialog's buttons: the border, a line of help, a status line."""
 
 # With the DEC line-drawing set, which newt and dialog use on serial lines, "lqqu" shows as "┌──┤" and "tqqk" as "├──┐".
 _BORDER: Final = re.compile(
@@ -34,7 +34,7 @@ class Screen:
     """The end of a console's output.
 
     Attributes:
-        title: of the dialog that it ends with; "" for none.
+        title: the title of the dialog that it ends with; "" for none.
         texts: its lines without digits, so that a clock in a status line is no change.
     """
 

@@ -21,7 +21,7 @@ _NO_BOOT_ORDER: Final = (
 
 
 async def missing_programs(host: Host) -> frozenset[str]:
-    """Ask the installer. Raises CommandError."""
+    """Return the programs that the installer lacks. Raises CommandError."""
     return parse_missing((await ask(host, PROGRAMS_ARGV, limit=TIMEOUT)).out)
 
 
@@ -45,7 +45,8 @@ def check_programs(node: str, missing: frozenset[str], configuration: Configurat
 
 
 def kexec_warnings(configuration: Configuration, *, uefi: bool | None, image: str) -> list[str]:
-    """Return the same for a plan, when the installer does not run yet. `image`: the inventory's own, if any."""
+    """Return the warnings about missing programs for a plan, when the installer is not running yet. `image` is the
+    inventory's own kexec image, if any."""
     if uefi is False or configuration.has_efibootmgr:
         return []
     who = (

@@ -1,4 +1,5 @@
-"""Follows a node whose installer runs by itself: shows its progress, holds it at a dialog, and sees when it is dead."""
+"""Follows a node whose installer runs by itself: shows its progress, holds it at a dialog, and detects when it is
+dead."""
 
 from __future__ import annotations
 
@@ -17,13 +18,13 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.polling import Polls
 
 STILL: Final = 45.0
-"""Seconds after which a dialog counts as standing still. The longest prompt known to go on by itself is GRUB's menu
-after a failed boot: 30 s (GRUB_RECORDFAIL_TIMEOUT in Debian's and Ubuntu's /etc/grub.d/00_header). The rest is for the
-readings of the console. A hold that comes too early ends when the console moves."""
+"""Seconds after which an unchanged dialog counts as waiting for input. The longest prompt known to continue by itself
+is GRUB's menu after a failed boot: 30 s (GRUB_RECORDFAIL_TIMEOUT in Debian's and Ubuntu's /etc/grub.d/00_header). The
+rest is for the readings of the console. A hold that comes too early ends when the console changes."""
 
 DEAD: Final = 2 * STILL
-"""Seconds of silence after which an installer counts as dead that has stopped or lost power. A dialog comes first: a
-person can still answer it."""
+"""Seconds without output after which an installer that has stopped or lost power counts as dead. A dialog is detected
+sooner, because a person can still answer it."""
 
 INTERVAL: Final = 5.0
 """Seconds between two readings of the console."""
@@ -32,7 +33,7 @@ TAIL: Final = 32768
 """Bytes of a console that are read: some whole screens with their colours."""
 
 WAIT: Final = "wait"
-"""Answer that lets the operation wait on at a dialog."""
+"""Answer that lets the operation keep waiting at a dialog."""
 
 
 def switched_off_error(work: NodeWork) -> NodeFailedError:
@@ -44,7 +45,7 @@ def switched_off_error(work: NodeWork) -> NodeFailedError:
 
 
 class Follower:
-    """Follows one step.
+    """Monitors an unattended installer during one step.
 
     Args:
         if_left: the state of the node if a person gives up at a dialog.
@@ -62,7 +63,7 @@ class Follower:
     async def follow(
         self, boot: BootTimeline | None, doing: str, *, installing: bool = False, over: Callable[[], bool] = bool
     ) -> None:
-        """Look at the node once, then wait a moment.
+        """Check the node once, then wait a moment.
 
         Args:
             doing: what is known besides the boot.
@@ -89,7 +90,7 @@ class Follower:
         await work.site.boots.news(work.node, 1.0)
 
     async def hold_at_dialog(self, over: Callable[[], bool]) -> None:
-        """Hold the node if its console stands at a dialog. For `over` and the error, see `follow`."""
+        """Hold the node if its console is waiting at a dialog. For `over` and the error, see `follow`."""
         if time.monotonic() - self._read >= INTERVAL:
             await self._read_console()
         if self._screen.title and not self._asked and time.monotonic() - self._moved >= STILL:

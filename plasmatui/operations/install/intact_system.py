@@ -1,4 +1,4 @@
-"""An order that ends before its wipe leaves the node's system as it was, and says how to start it again."""
+"""Makes an operation that ends before its wipe leave the node's system as it was, and say how to start it again."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from plasmatui.operations.runner.node_work import NodeWork
 
 @contextlib.contextmanager
 def intact_until_wiped(work: NodeWork) -> Iterator[None]:
-    """Wrap the steps of an order that installs over a system."""
+    """Wrap the steps of an operation that installs over a system."""
     found = work.site.state(work.node)
     try:
         yield
@@ -36,7 +36,8 @@ def _has_begun(work: NodeWork, *effects: Effect) -> bool:
 
 
 def _restore_lifecycle(work: NodeWork, found: NodeState) -> None:
-    """A drain that had nothing to move or to stop needs no `undrain`."""
+    """Restore the lifecycle from before the operation, unless the drain has moved or stopped something. A drain that
+    had nothing to move or to stop needs no `undrain`."""
     if not _has_begun(work, Effect.MOVES_WORK, Effect.STOPS_SERVICE):
         flags = (CORDONED,) if CORDONED in found.flags else ()
         work.tell(LifecycleChanged(found.lifecycle, flags))

@@ -33,7 +33,7 @@ def amend_step(text: str) -> Step:
 
 
 async def previewed(plan: NodePlan, change: Change, site: Site) -> NodePlan:
-    """Return the plan with the change as a diff. Leave the node out if the change cannot be made."""
+    """Return the plan with the change as a diff. Skip the node if the change cannot be made."""
     try:
         diff = await asyncio.to_thread(_diff, change, site)
     except EditError as error:

@@ -184,7 +184,8 @@ def _refused(work: NodeWork, found: JoinProgress) -> NodeFailedError:
 
 
 async def _listed(work: NodeWork, groups: tuple[str, ...]) -> str:
-    """Same as `_joined`, for a node without a vote. Only groups whose join unit on the node prints something count."""
+    """Wait until a node without a vote is a healthy member, and return what was seen. Only groups whose join unit on
+    the node prints something count."""
     from plasmatui.cluster.join import JoinState
 
     found = [await _progress(work, group) for group in groups]
@@ -209,7 +210,7 @@ async def _led(work: NodeWork, groups: tuple[str, ...], error: NodeFailedError) 
     lack of one.
 
     Raises:
-        NodeFailedError: `error`, if there is no leader within half of the step's limit.
+        NodeFailedError: `error`, if there is no leader within half of the step's timeout.
     """
     from plasmatui.cluster.members import read_group
 
@@ -230,7 +231,7 @@ async def _joined(work: NodeWork, groups: tuple[str, ...]) -> str:
     what was seen.
 
     Raises:
-        NodeFailedError: "join-refused", shortly before the step's limit.
+        NodeFailedError: "join-refused", shortly before the step's timeout.
     """
     from plasmatui.cluster.members import read_group
     from plasmatui.cluster.services import joined

@@ -47,7 +47,8 @@ _LEAVES = "no disk was changed. If the node is running the installer, a reboot b
 
 @dataclass(frozen=True)
 class RunningSystem:
-    """What a plan has read. `disks`: all of a rented server, whose rescue system may have assembled old arrays."""
+    """What a plan has read from the running system. For a rented server, whose rescue system may have assembled old
+    arrays, `disks` lists all disks."""
 
     connection: Connection
     disks: tuple[Disk, ...]

@@ -105,8 +105,8 @@ def kexec_notes(connection: Connection) -> tuple[str, ...]:
 
 
 def _installer_doubts(network: RunningNetwork) -> Iterator[str]:
-    """The installer sets addresses only on NICs, each from the first interface by name that had its MAC address
-    (nixos-images, restore_routes.py)."""
+    """Yield the reasons why the kexec installer may not answer. The installer sets addresses only on NICs, each from
+    the first interface by name that had its MAC address (nixos-images, restore_routes.py)."""
     if network.memory is not None and network.memory < LEAST_MEMORY:
         yield f"it has {units.size(network.memory)} of memory, and the installer of nixos-images needs 1.5 GB"
     found = network.find(network.login.address)
@@ -207,7 +207,7 @@ def _obstacles(configuration: Configuration, connection: Connection) -> Iterator
 
 
 def _losses(access: reachability.Access, network: RunningNetwork) -> Iterator[str]:
-    """Name what works now, and will not in the new system."""
+    """Describe what works now, and will not in the new system."""
     reproduced, kept = reproduce(network), reachability.static_addresses(access)
     yield from (text.removesuffix(".") for text in reproduced.omissions)
     lost = [str(own.ip) for each in reproduced.interfaces for own in each.addresses if own.ip not in kept]

@@ -164,7 +164,7 @@ class Trial:
         return False
 
     async def _state(self) -> TrialState | None:
-        """Ask over a new connection. Return None if no login succeeds."""
+        """Read the trial's state over a new connection. Return None if no login succeeds."""
         if self.cancelled:
             raise NodeLeftError(f"The timer restores the installer's network within {self.duration} s. {_INTACT}")
         await self.host.drop()
@@ -222,7 +222,7 @@ async def try_network(work: NodeWork, configuration: Configuration) -> None:
 
 
 async def _overruled(work: NodeWork, error: NoLoginError) -> Outcome:
-    """Let a person go on after a failed trial. Otherwise raise its error."""
+    """Let a person continue after a failed trial. Otherwise raise its error."""
     if work.unattended:
         way = "If you know that the trial is wrong, run the command without --confirm, and answer its question."
         raise NodeFailedError(UNREACHABLE, f"{error.message} {way}")

@@ -31,11 +31,12 @@ BUILD_LIMIT: Final = 3 * 3600.0
 """Seconds for one call of nix. An evaluation may have to download inputs, or to build."""
 
 MAX_LIVE_LINES: Final = 5000
-"""Lines of nix that are logged while it runs. Of more, only the last ones follow: the log has room for later steps."""
+"""Lines of nix that are logged while it runs. If there are more, only the last ones follow, so that the log has room
+for later steps."""
 
 PROGRESS_INTERVAL: Final = 0.25
 KEPT_FLAKES: Final = 2
-"""Number of locked flakes of which the evaluations are kept."""
+"""Number of locked flakes whose evaluations are cached."""
 
 _IMPURE: Final = ("--impure", "--override-", "--update-input", "--recreate-lock-file", "--no-pure-eval", "pure-eval")
 """Beginnings of nix's options with which the same locked flake may give another result."""
@@ -52,7 +53,7 @@ class Listener(Protocol):
     def log(self, text: str) -> None: ...
 
     def unlimited(self) -> AbstractContextManager[None]:
-        """Suspend the listener's own time limit while nix waits in a queue."""
+        """Suspend the listener's own timeout while nix waits in a queue."""
 
 
 class PlanProgress:
@@ -79,11 +80,11 @@ class PlanProgress:
 
 @dataclass(frozen=True)
 class Nix:
-    """nix for one node. Its methods raise `NodeFailedError` with the finding that explains a failure, `CommandError`
-    if nix is missing, and `TimeoutError`.
+    """Runs nix for one node. Its methods raise `NodeFailedError` with the finding that explains a failure,
+    `CommandError` if nix is missing, and `TimeoutError`.
 
     Attributes:
-        locked: the order's flake, if it could be locked.
+        locked: the operation's flake, if it could be locked.
         host, env: `user@address` of the node and the environment that reaches it, if it builds its system itself.
         roots: the directory for the garbage collector roots of what is built on this host. A plan makes none.
     """
@@ -150,10 +151,10 @@ class Nix:
         return self.parsed(derivations.parse_evaluated, output)
 
     async def evaluate(self, argv: Argv, essential: Argv) -> bytes:
-        """Return the output of an evaluation. It is made once for a locked flake.
+        """Return the output of an evaluation. For a locked flake, it is cached.
 
         Args:
-            essential: the same without the options that only give advice. It is run if the evaluation aborts, as the
+            essential: the command without the options that only give advice. It is run if the evaluation aborts, as the
                 reading of some renamed options makes it do; Nix cannot catch that.
         """
         at = self._location()
@@ -178,7 +179,7 @@ class Nix:
         return self.site.evaluated.get(self._location().source, {}).get(command)
 
     def _keep(self, command: tuple[str, ...], output: bytes) -> None:
-        """Keep the output of a command, if it cannot change."""
+        """Cache the output of a command, if it cannot change."""
         at, evaluated = self._location(), self.site.evaluated
         if at.source == self.site.inventory().locked_flake and not any(each.startswith(_IMPURE) for each in at.options):
             evaluated[at.source] = evaluated.pop(at.source, {})  # the one that was used last stays longest

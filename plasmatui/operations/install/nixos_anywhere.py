@@ -58,7 +58,7 @@ DISKO_LIMIT = 1800.0
 INSTALL_LIMIT = 3 * 3600.0
 REBOOT_LIMIT = 300.0
 STALL = 600.0
-"""Seconds without output after which nixos-anywhere counts as stuck: its own waits have no limit."""
+"""Seconds without output after which nixos-anywhere counts as stuck: its own waits have no timeout."""
 
 _LEAVES = {
     Phase.DISKO: "the installer may still be formatting, so treat the old data on the disks as lost",
@@ -125,7 +125,7 @@ def call_steps(node: str) -> tuple[Step, ...]:
 
 @dataclass
 class Calls:
-    """Calls of nixos-anywhere for one node."""
+    """Runs the phases of nixos-anywhere for one node."""
 
     work: NodeWork
     tools: Tools

@@ -58,10 +58,10 @@ async def with_needs(
     doubts: Doubts = lambda *_: (),
     running: Running | None = None,
 ) -> tuple[NodePlan, ...]:
-    """Return the plans, and leave out nodes whose installation could not succeed.
+    """Return the plans, and skip nodes whose installation could not succeed.
 
     Args:
-        boots: the nodes will still boot their installers. doubts: adds other notes about a configuration, or refuses
+        boots: the nodes have yet to boot their installers. doubts: adds other notes about a configuration, or refuses
             it with NodeFailedError. system: the run will build the systems as they are now, from this evaluation.
     """
     end = asyncio.get_running_loop().time() + (PLAN_LIMIT if site.progress is None else WATCHED_PLAN_LIMIT)

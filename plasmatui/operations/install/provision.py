@@ -92,7 +92,7 @@ async def look(order: ProvisionOrder, plans: tuple[NodePlan, ...], site: Site) -
 
 
 async def installable(plans: Iterable[NodePlan], site: Site) -> tuple[NodePlan, ...]:
-    """Return the plans with the disks that would be wiped. Leave out nodes that cannot be installed."""
+    """Return the plans with the disks that would be wiped. Skip nodes that cannot be installed."""
     return await _checked([with_disks(plan, _named(plan.node, site), site) for plan in plans], site)
 
 
@@ -105,7 +105,8 @@ async def _checked(plans: Sequence[NodePlan], site: Site, running: Running | Non
 
 
 def _with_question(plan: NodePlan) -> NodePlan:
-    """If no disk has a lasting name, a person is asked before the wipe. Otherwise the layout may keep the others."""
+    """Return the plan with the question about its disks. If no disk has a stable name, a person is asked before the
+    wipe. Otherwise the layout may keep the others."""
     names = [disk.name for disk in plan.disks]
     lasting = any(name.startswith(LASTING) for name in names)
     return plan if lasting or plan.asks else msgspec.structs.replace(plan, asks=about_names(names))
@@ -119,7 +120,7 @@ def _moves_vms(step: Step, site: Site) -> bool:
 async def look_again(
     order: ReprovisionOrder, plans: tuple[NodePlan, ...], site: Site
 ) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Same as `look`, and add where the VMs would move."""
+    """Add to each plan the disks and hardware that its running system reports, and where its VMs would move."""
     off = await is_off([plan.node for plan in plans if any(_moves_vms(step, site) for step in plan.steps)], site)
     plans = await with_vms(plans, site)
     disks = await asyncio.gather(*(running_disks(plan.node, site) for plan in plans))
@@ -144,7 +145,7 @@ async def _with_hardware(plan: NodePlan, site: Site) -> NodePlan:
 
 
 def with_disks(plan: NodePlan, disks: tuple[Disk, ...], site: Site) -> NodePlan:
-    """Return the plan with the disks that would be wiped. Leave the node out if the inventory names none."""
+    """Return the plan with the disks that would be wiped. Skip the node if the inventory names none."""
     if plan.skipped:
         return plan
     if not disks:

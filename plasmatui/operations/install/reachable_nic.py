@@ -1,4 +1,4 @@
-"""Checks before the wipe that the new system will set up a network card through which it can be reached."""
+"""Checks before the wipe that the new system will set up a NIC through which it can be reached."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from plasmatui.operations.runner.errors import NodeFailedError
 
 
 def check_card(node: Node, configuration: Configuration, hardware: Hardware) -> None:
-    """Refuse a system that certainly leaves the card of this login without a network.
+    """Refuse a system that certainly leaves the NIC of this login without a network.
 
     Raises:
         NodeFailedError: "install-card-unused".

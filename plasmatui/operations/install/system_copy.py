@@ -19,7 +19,7 @@ TICK = 0.5
 
 
 class SystemCopy:
-    """Progress of the copy. Run `follow` while the program runs.
+    """Tracks the progress of the copy. Enter `follow` while the program runs.
 
     Args:
         log: where each nix writes its JSON log, if it can.
@@ -36,7 +36,7 @@ class SystemCopy:
         self.log = log
 
     def feed(self, data: bytes) -> None:
-        """Take in the program's output."""
+        """Process the program's output."""
         if self._lines is not None:
             self._copied = self._lines.feed(data)
 

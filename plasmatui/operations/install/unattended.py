@@ -68,8 +68,8 @@ _GOES_ON: Final = (
 
 @dataclass(frozen=True)
 class Filled:
-    """A node's answers, and the token in their URLs. `answers` is None if an earlier run has released them.
-    `entry`: the node as the inventory had it then."""
+    """A node's answers, and the token in their URLs. `answers` is None if an earlier run has released them. `entry` is
+    the node as the inventory had it then."""
 
     token: str = ""
     answers: Answers | None = None
@@ -119,7 +119,7 @@ def machine_steps(installer: Installer, uefi: bool | None, node: str, site: Site
 
 
 async def with_answers(plan: NodePlan, site: Site) -> NodePlan:
-    """Return the plan with what its answers do to the disks. Leave the node out if it could not be installed."""
+    """Return the plan with what its answers do to the disks. Skip the node if it could not be installed."""
     try:
         answers = await _fill(site.inventory(), plan.node, "TOKEN", trial=True)
         plan = await with_ignored_keys(plan, site, boots=True)
@@ -159,7 +159,7 @@ async def install(work: NodeWork, filled: Filled, uefi: bool | None) -> None:
     else:
         if work.history.was_begun("wait-request"):
             _offer(work)  # without it, nothing shows whether the installer has run
-        if filled.entry != work.site.inventory().nodes[work.node]:  # `replace` has written the new machine's card
+        if filled.entry != work.site.inventory().nodes[work.node]:  # `replace` has written the new machine's MAC
             filled = await work.look("check-answers", lambda: _filled(work))
         await work.before_preparing("power-up")
         await work.check_plan()
@@ -275,7 +275,7 @@ def _stranger(offer: Offer) -> str:
 
 
 class _Request(FromNetwork):
-    """The boot that we began asks for its script, and is this node's."""
+    """The goal that the boot which we started asks for its boot script, and that it is this node's boot."""
 
     async def reach(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
         await poll_until(work, lambda: self._has_asked(work), timeout, follow)

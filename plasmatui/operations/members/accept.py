@@ -39,7 +39,7 @@ def _notes(node: str, site: Site) -> tuple[str, ...]:
 
 
 def way_back(node: str, site: Site, *, accepted: bool = False) -> str:
-    """Return the steps from a new board or card to an updated node."""
+    """Return the commands that lead from a new board or NIC to an updated node, as a sentence."""
     untrusted = site.state(node).bmc.finding == "certificate-untrusted"
     commands = [f"`plasmatui pin {node} --replace --write`"] if untrusted else []
     if untrusted or not accepted:

@@ -84,8 +84,8 @@ def why_not_leave(groups: tuple[RaftGroup, ...], node: str) -> str:
 
 
 async def see_out(work: NodeWork) -> None:
-    """Check that the groups can remove the node, and report it as lost. If a group calls it healthy, a person must
-    confirm.
+    """Check that the groups can remove the node, and that they report it as lost. If a group calls it healthy, a person
+    must confirm.
 
     Raises:
         NodeFailedError: "quorum-lost".
