@@ -1,1 +1,1 @@
-"""Error messages of installations and updates, as data: one module for each step that can fail."""
+"""The types of the rules that explain failed installations and updates. The rules themselves are in `knowledge/nix`."""
