@@ -26,13 +26,13 @@ log = logging.getLogger(__name__)
 
 
 class UsedInventory:
-    """See the module.
+    """Holds the inventory in use, reloads it, and applies the changes to the engine.
 
     Args:
         path: returns the file, which is another one after a link to it has moved. Blocks.
         ordered: keeps the entries of nodes that operations work on.
         apply: called with a changed inventory; makes all parts of the engine use it.
-        retry: tries the login to a node's BMC again.
+        retry: retries the login to a node's BMC.
 
     Attributes:
         current: the inventory in use. latest: as it was read last, also for nodes that operations work on.
@@ -75,7 +75,8 @@ class UsedInventory:
                 self._retry(node)
 
     async def refresh(self) -> bool:
-        """Read the inventory again if the file has changed. Return whether it had. Raises: as `reload`."""
+        """Read the inventory again if the file has changed. Return whether it had. Raises the same error as
+        `reload`."""
         if self._version_now() == self._version:
             return False
         return await asyncio.shield(self._refresh())  # a cancelled plan or node must not leave it half applied
@@ -95,12 +96,12 @@ class UsedInventory:
             return True
 
     def _version_now(self) -> tuple[object, ...]:
-        """Return what the inventory is made of: the file, and the card of the built-in servers."""
+        """Return what the inventory is made of: the file, and the NIC of the built-in servers."""
         card = read_card(self.latest.pxe.interface) if self.latest.pxe.builtin else None
         return *_version_of(self._path()), card and (card.address, card.gateway)
 
     async def refresh_if_valid(self) -> None:
-        """As `refresh`, for operations that run already: a file that is half written does not stop them."""
+        """Call `refresh` and ignore errors, so that a half-written file does not stop running operations."""
         with contextlib.suppress(ProblemError):
             await self.refresh()
 
@@ -131,7 +132,7 @@ class UsedInventory:
         return self._ordered.over
 
     async def release(self) -> None:
-        """Apply these changes."""
+        """Apply the changes of nodes whose operations have ended."""
         async with self.reading:
             if self.waits:
                 await self._use()
@@ -141,13 +142,13 @@ class UsedInventory:
         return self._router.have_changed(self.latest)
 
     async def follow_addresses(self) -> None:
-        """Use these addresses, also for nodes that operations work on."""
+        """Use the addresses that a router has given out, even for nodes that operations work on."""
         async with self.reading:
             if with_router_addresses(self.current).nodes != self.current.nodes:
                 await self._use()
 
     def say(self) -> None:
-        """Tell the clients the inventory's warnings, which nodes have no BMC, and which have another address."""
+        """Publish the inventory's warnings, which nodes have no BMC, and which have another address."""
         self._router.report(self.current)
         changed = self.current.policy.shared != self._shared
         text = (

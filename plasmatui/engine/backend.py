@@ -22,7 +22,7 @@ class Backend(Machines, Bmcs, Protocol):
     keeper: Keeper
 
     async def start(self) -> None:
-        """Start connecting and watching."""
+        """Start connecting and polling."""
 
     async def retarget(self, inventory: Inventory) -> None:
         """Switch to the nodes and credentials of `inventory`. Sessions that are still valid stay open."""

@@ -1,4 +1,4 @@
-"""What the audit says of a user's command on a node, whether the engine runs it or the user's own ssh."""
+"""Audit lines for a user's command on a node, whether the engine runs it or the user's own ssh."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ MAX_COMMAND: Final = AUDIT_TEXT - 300
 
 
 def as_one_line(command: str) -> str:
-    """The audit drops control sequences, which could otherwise hide a part of the command."""
+    """Return the command, escaped if it has unprintable characters. The audit drops control sequences, which could
+    otherwise hide a part of the command."""
     return command if command.isprintable() else repr(mask(command))
 
 
@@ -30,7 +31,7 @@ class CommandAudit:
         self._write(f"ordered {remark}".rstrip())
 
     def ended(self, status: int | None) -> None:
-        """The status is None if the command was interrupted."""
+        """Record how the command ended. The status is None if the command was interrupted."""
         self._write("interrupted, outcome unknown" if status is None else f"exit code {status}")
 
     def failed(self, reason: str) -> None:

@@ -502,7 +502,7 @@ class Engine:
         await self._journal.close()
         self._sharing.release()
 
-    # --- for clients (requests.Control) ---------------------------------------------------------------------------
+    # --- for clients -------------------------------------------------------------------------------------------------
 
     def stop(self, reason: str) -> None:
         """Begin the orderly shutdown."""
@@ -513,11 +513,11 @@ class Engine:
     async def reload(self, changed: frozenset[str] = frozenset()) -> None:
         """Read the inventory again; see `UsedInventory.reload`."""
         await self._inventory.reload(changed)
-        if changed:  # an order may have retired them
+        if changed:  # an operation may have retired them
             await self.files.move(only=changed)
 
     async def refresh(self) -> bool:
-        """See `UsedInventory.refresh`."""
+        """Read the inventory again if its file has changed; see `UsedInventory.refresh`."""
         return await self._inventory.refresh()
 
     def reload_soon(self) -> None:
@@ -607,7 +607,6 @@ class Engine:
         self._coordinator.facts.audit(line)
 
     def _stands(self, node: str, payload: LifecycleChanged) -> None:
-        """Process a change of a node's lifecycle."""
         self._heritage.keep(node, payload)
         if self._begun and payload.lifecycle is Lifecycle.ACTIVE:
             self._memory.put(SERVED + node, b"%d" % (times_served(node, self._memory) + 1))
@@ -648,7 +647,7 @@ class Engine:
         self._runner.stood_still(seconds)
 
     def _touched(self) -> None:
-        """Process that an operation took or released a node."""
+        """Update the consoles and the inventory after an operation took or released a node."""
         self._consoles.refresh_soon()
         if self._inventory.waits:
             self._tasks.spawn(self._inventory.release(), "nodes as they are now")

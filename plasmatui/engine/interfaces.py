@@ -44,7 +44,7 @@ class Keeper(Protocol):
         """Queue bytes for the machine. Raises `BmcError` when the console is not open."""
 
     def send_break(self, node: str) -> None:
-        """Raises: as `write`."""
+        """Send a serial break. Raises `BmcError` when the console is not open."""
 
     async def reopen(self, node: str, *, takeover: bool) -> None:
         """Close and reopen the console now. With `takeover`, end another client's session."""

@@ -35,7 +35,6 @@ PROGRESS: Final = 0.5
 MOST_FILES: Final = 300
 MOST_LINES: Final = 4000
 LONGEST: Final = 2000
-"""Most drifted files listed; most lines of a diff and characters of a line."""
 
 _ROOMS = (
     "plasmatui.pxe.images.stock",
@@ -214,7 +213,7 @@ class _NothingError(Exception):
 
 
 def _compared(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...], bool]:
-    """Render the current inventory file and compare the result with the deployed files. Raises _NothingError."""
+    """Render the current inventory file and compare the result with the deployed files. Raises `_NothingError`."""
     from plasmatui.checks.host import is_here
     from plasmatui.flake.output import OUTPUTS
     from plasmatui.pxe.render.drift import compare, is_rendered, read_deployed

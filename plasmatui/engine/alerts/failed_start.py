@@ -1,4 +1,4 @@
-"""Tell the hook `notify` that the engine cannot start. The inventory may be the cause, so a file keeps the hook."""
+"""Alert the hook `notify` that the engine cannot start. The inventory may be the cause, so a file keeps the hook."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ log = logging.getLogger(__name__)
 
 
 class _Hook(msgspec.Struct, frozen=True):
-    """`told`: it knows that the engine does not run."""
+    """The hook `notify` as the file stores it. `told`: it was alerted that the engine does not run."""
 
     cluster: str
     command: tuple[str, ...]
@@ -40,7 +40,8 @@ class LastHook:
         self._path = paths.state / "notify.json"
 
     def keep(self, inventory: Inventory) -> bool:
-        """Store the hook of a running engine. Return whether a failed start was told, so that its end is news."""
+        """Store the hook of a running engine. Return whether a failed start has raised an alert, so that its end needs
+        one too."""
         before = self._read()
         command = inventory.hooks.get("notify")
         hook = None if command is None else _Hook(inventory.cluster, tuple(command.command), command.limit)

@@ -28,7 +28,7 @@ from plasmatui.text import clean_line
 
 UNSENT: Final = "unsent-message"
 HOOK_SINCE: Final = "notify-since"
-"""Journal keys: what the hook has not taken yet, and the Unix seconds since which there is a hook."""
+"""Journal keys: the messages that the hook has not accepted yet, and the Unix seconds since which there is a hook."""
 
 TICK: Final = 5.0
 RETRIES: Final = (30.0, 60.0, 300.0)
@@ -50,7 +50,7 @@ class Notifier:
         self._desk = NewsDesk(store, memory, machines)
 
     async def retarget(self) -> None:
-        """Take the hook of the inventory with which the engine now runs."""
+        """Use the hook of the inventory with which the engine now runs."""
         inventory = self._inventory()
         has_hook = "notify" in inventory.hooks
         if has_hook != bool(self._memory.get(HOOK_SINCE)):
@@ -59,7 +59,7 @@ class Notifier:
             self._queue(("", "RESOLVED engine: cannot start", "  The engine runs, and monitors the nodes again."))
 
     async def collect(self) -> None:
-        """Write messages until cancelled."""
+        """Queue the alerts that are due, until cancelled."""
         while True:
             await asyncio.sleep(TICK)
             hook_since = self._memory.get(HOOK_SINCE)
@@ -85,7 +85,7 @@ class Notifier:
             self._store.notice(UNSENT, why and f"The hook `notify` failed, and will be retried: {clean_line(why, 400)}")
 
     async def _send(self) -> str:
-        """Return why the hook has failed, or ""."""
+        """Pass the queued messages to the hook. Return why it has failed, or ""."""
         hook, text, why = self._inventory().hooks.get("notify"), self._memory.get(UNSENT), ""
         if text and hook:
             why = await process.failure_of(hook.command, timeout=hook.limit, stdin=text)

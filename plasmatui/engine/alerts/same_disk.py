@@ -13,7 +13,7 @@ from plasmatui.model.parts import Part, PartKind
 from plasmatui.report.alert_message import Subject
 
 _BEST_FIRST: Final = (DISK_FAILING, MIRROR_DEGRADED, PART_FAILED)
-"""The findings about disks, by how much they say."""
+"""The findings about disks, the most informative first."""
 
 _SHORTEST_SERIAL: Final = 6
 
@@ -52,7 +52,8 @@ def _repeats_of_node(parts: Mapping[Subject, Part], told: Collection[Subject]) -
 
 
 def _is_same_disk(one: Part, other: Part) -> bool:
-    """A BMC may omit a vendor's prefix of the serial number. The lasting name of a SAS disk has none at all."""
+    """Compare two parts by serial number, or else by label. A BMC may omit a vendor's prefix of the serial number. The
+    persistent name of a SAS disk has none at all."""
     if not (one.serial and other.serial):
         return bool(one.label) and one.label == other.label
     shorter, longer = sorted((re.sub(r"[\W_]", "", part.serial).upper() for part in (one, other)), key=len)

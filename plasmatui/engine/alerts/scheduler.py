@@ -44,15 +44,15 @@ QUIET: Final = 25.0
 LONGEST_WAIT: Final = 90.0
 """A message waits until nothing was added for `QUIET` seconds, which is longer than a poll of all BMCs takes."""
 PATIENCE: Final = 120.0
-"""Seconds for which a silence may be a restart, which the nodes of one outage get to come back together, and which a
-new engine gets to find the known faults again."""
+"""Seconds for which an unreachable node may only be restarting, which the nodes of one outage get to come back
+together, and which a new engine gets to find the known faults again."""
 STEADY: Final = (0.0, 3600.0, 6 * 3600.0)
 REMEMBERED: Final = 86400.0
 """Seconds for which a fault must be gone to count as ended, by how often it has come back within `REMEMBERED`."""
 BRIEF_FAULT: Final = 120.0
 BRIEF_REPAIR: Final = 45.0
-"""The change probe also shows the passing states of somebody's work, such as a remount. After a change, a fault of
-storage, and the end of one, must last this many seconds. Failed units have a grace period of their own."""
+"""Seconds that a fault of storage, and the end of one, must last after a change. The change probe also shows the
+transient states of somebody's work, such as a remount. Failed units have a grace period of their own."""
 
 _OF_STORAGE: Final = (STORAGE_MISSING, DISK_FULL, FILE_SYSTEM_FAILED, MIRROR_DEGRADED)
 _SILENCES: Final = ("bmc-unreachable", "service-silent", "peer-unreachable")
@@ -66,7 +66,7 @@ _EXPLAINS: Final = {
     IN_INSTALLER: _OF_SERVICES,
     "quorum-lost": ("service-unhealthy",),
 }
-"""The lesser faults that follow from a worse one. They are told only if they outlast it."""
+"""The lesser faults that follow from a worse one. They raise an alert only if they outlast it."""
 
 
 class _Notified(msgspec.Struct, frozen=True):
@@ -98,7 +98,7 @@ def _level(fault: Fault) -> int | None:
 
 
 class NewsDesk:
-    """See the module."""
+    """Decides which new, worsened and ended faults are due for an alert, and remembers the alerts that were sent."""
 
     def __init__(self, store: Store, memory: Memory, machines: Machines) -> None:
         self._store = store
@@ -112,7 +112,8 @@ class NewsDesk:
         self._ripe: dict[Subject, float] = {}
 
     def take(self, hook_since: float) -> News | None:
-        """Return the news that are due, and count them as told. Operations that failed before `hook_since` are none."""
+        """Return the alerts that are due, and count them as sent. Operations that failed before `hook_since` raise
+        none."""
         stored = self._load()
         faults = dict((*self._of_nodes(), *self._of_operations(hook_since)))
         notified = _with_parts(stored, faults)
@@ -168,7 +169,8 @@ class NewsDesk:
                     yield Subject(node, state, operation=problem.operation), fault
 
     def _lower_levels(self, notified: dict[Subject, _Notified], faults: Mapping[Subject, Fault]) -> None:
-        """A fault that has steadily become less bad is news again when it gets worse."""
+        """Lower the stored level of a fault that has steadily become less bad, so that it raises an alert again when it
+        gets worse."""
         common = notified.keys() & faults.keys()
         self._better = _still(self._better, [each for each in common if _change(faults[each], notified[each]) < 0])
         for subject, since in self._better.items():
@@ -216,7 +218,8 @@ class NewsDesk:
         return any(subject.id in _EXPLAINS.get(each.id, ()) for each in state.findings)
 
     def _is_certain(self, subject: Subject) -> bool:
-        """An operation causes and hides findings of what it disrupts, and a BMC that was not asked yet has none."""
+        """Whether the presence or absence of this fault can be trusted now. An operation causes and hides findings of
+        what it disrupts, and a BMC that was not asked yet has none."""
         state = self._store.states.get(subject.node)
         if state is None or subject.operation:
             return True
@@ -324,14 +327,14 @@ def _still(since: Mapping[Subject, float], subjects: list[Subject]) -> dict[Subj
 
 
 def _change(fault: Fault, last: _Notified) -> int:
-    """Return by how much a fault is worse than it was told."""
+    """Return by how much a fault is worse than in its last alert."""
     level = _level(fault)
     return 0 if level is None or last.level is None else level - last.level
 
 
 def _with_parts(stored: Mapping[Subject, _Notified], faults: Mapping[Subject, Fault]) -> dict[Subject, _Notified]:
-    """Version 0.7.0 told faults without a level, and mostly without a part. Its records get those of the first new
-    reading, so that nothing is told again."""
+    """Give the records of version 0.7.0 the level and part of the first new reading, so that no alert is repeated. That
+    version stored faults without a level, and mostly without a part."""
     notified = dict(stored)
     earlier = {subject: last for subject, last in stored.items() if last.level is None and not last.ended}
     if not earlier:
@@ -347,7 +350,6 @@ def _with_parts(stored: Mapping[Subject, _Notified], faults: Mapping[Subject, Fa
 
 
 def _after(notified: Mapping[Subject, _Notified], news: News) -> dict[Subject, _Notified]:
-    """Return the records after a message."""
     now = time.time()
     records = {each: last for each, last in notified.items() if not last.ended or now - last.at < REMEMBERED}
     for subject, fault in news.faults.items():

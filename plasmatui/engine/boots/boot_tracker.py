@@ -56,7 +56,7 @@ LATE = 2.0
 """Longest time in seconds between two evaluations in a flood."""
 
 LOOK = 0.5
-"""Seconds between two checks for nodes that went silent."""
+"""Seconds between two checks for boots that have stopped sending signals."""
 
 SOURCE = "watch"
 
@@ -88,7 +88,7 @@ class BootWatch:
         self._closed: dict[str, int] = {}  # number of the last finished boot
         self._base: dict[str, int] = {}  # boots before those that the correlator knows
         self._dirty: dict[str, None] = {}
-        self._due: dict[str, tuple[float, float]] = {}  # node -> next look, silent since
+        self._due: dict[str, tuple[float, float]] = {}  # node -> next check, without progress since
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._orders = PowerOrders(store, self._preludes, self._number, self._touch)
@@ -114,7 +114,6 @@ class BootWatch:
         return identities
 
     def rules(self) -> Rulebook:
-        """Return the rules for consoles."""
         return self._own_rules or shipped_rules()
 
     def _last_login(self, node: str) -> IdentityReading | None:
@@ -264,7 +263,7 @@ class BootWatch:
                 return
         self._touch(node)
 
-    # --- for operations (operations.ports.Boots) ------------------------------------------------------------------
+    # --- for operations ----------------------------------------------------------------------------------------------
 
     def current(self, node: str) -> BootTimeline | None:
         """Return the running or last boot, as clients see it."""

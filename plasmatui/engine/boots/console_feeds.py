@@ -32,7 +32,7 @@ COLLECT = 0.1
 time for which signals are held (`signal_ordering.HOLD`), so that they still take their place among those of logs."""
 
 SILENT = 5.0
-"""Seconds of silence after which a console's last line is taken as its last words."""
+"""Seconds without output after which a console's last line is taken as the last that it will print."""
 
 Stamps = tuple[tuple[float, int], ...]
 """List of (Unix seconds, number of bytes received then)."""
@@ -79,7 +79,7 @@ class ConsoleFeeds:
         self._silences: dict[str, asyncio.TimerHandle] = {}
         self._heard: dict[str, float] = {}  # loop time of each console's last bytes
         self._begun = time.time()
-        self._held: dict[str, list[tuple[float, list[bytes]]]] = {}  # lines that came before older ones were recalled
+        self._held: dict[str, list[tuple[float, list[bytes]]]] = {}  # lines that came before older ones were restored
         self._task: asyncio.Task[None] | None = None
 
     def recall(self, nodes: Iterable[str], recordings: Recordings) -> None:

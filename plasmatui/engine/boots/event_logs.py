@@ -1,4 +1,4 @@
-"""The BMC's event log as evidence for a boot that stopped or is silent."""
+"""The BMC's event log as evidence for a boot that has stopped or makes no progress."""
 
 from __future__ import annotations
 
@@ -33,7 +33,8 @@ ReadLog = Callable[[str], Awaitable[Sequence[SelEntry]]]
 
 
 class EventLogs:
-    """Reads a node's event log at most twice in a boot: when it is silent, and when it has such a finding.
+    """Reads a node's event log at most twice in a boot: when it makes no progress, and when it has a finding that
+    broken hardware may be behind.
 
     Attributes:
         read: returns the event log of a node; None: there are no BMCs.

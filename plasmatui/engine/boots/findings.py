@@ -14,7 +14,7 @@ from plasmatui.model.words import Power
 
 
 class BootFindings:
-    """See the module."""
+    """Keeps the findings in the store in step with each node's current boot."""
 
     def __init__(self, store: Store, source: str) -> None:
         self._store = store

@@ -26,7 +26,7 @@ class LineReader(ConsoleReader):
 
     @property
     def times_downloads(self) -> bool:
-        """Whether iPXE writes. One of its lines has both the beginning and the end of a download."""
+        """Whether the output comes from iPXE. One of its lines has both the beginning and the end of a download."""
         return self._phase == Phase.IPXE
 
     def feed_pieces(self, pieces: Sequence[Piece]) -> Sequence[Signal]:

@@ -253,7 +253,7 @@ class LogFeed:
         return None if early or wall - arrived > BELIEVED else wall
 
     def _signals(self, parser: LogParser, text: str, number: int) -> tuple[Signal, ...]:
-        """Parse a line. If the parser fails, the source goes on and the line stays visible."""
+        """Parse a line. If the parser fails, the source continues and the line stays visible."""
         try:
             return parser.feed(text, number)
         except Exception:

@@ -13,14 +13,13 @@ from plasmatui.watch.lines.filter import LineFilter
 from plasmatui.watch.lines.store import LineStore, Order
 
 PAGE = 500
-"""Most lines in one push."""
 
 INTERVAL = 0.1
 """Seconds between two pushes."""
 
 
 class Followers:
-    """`kind_of` returns the kind of a source."""
+    """Pushes new log lines to the clients that follow them. `kind_of` returns the kind of a source."""
 
     def __init__(self, lines: LineStore, kind_of: Callable[[str], str]) -> None:
         self._lines = lines
@@ -29,7 +28,7 @@ class Followers:
         self._news: dict[int, asyncio.Event] = {}
 
     def told(self) -> None:
-        """Notify about new lines."""
+        """Wake the task of each client."""
         for news in self._news.values():
             news.set()
 

@@ -34,7 +34,7 @@ def shown(line: StoredLine, kind: str) -> LogLine:
 
 
 def store_filter(wanted: LogFilter, more: str = "") -> LineFilter:
-    """Convert a client's filter for the store. A `more` pattern must match too.
+    """Convert a client's filter for the store. The pattern `more` must match too.
 
     Raises:
         ProblemError: "refused", a pattern is invalid.

@@ -32,7 +32,7 @@ class LogFeeds:
         return tuple(self._feeds.values())
 
     async def replace(self, inventory: Inventory, positions: dict[str, bytes]) -> frozenset[str]:
-        """Follow the logs of `inventory` and return the names of removed sources. Unchanged sources go on."""
+        """Follow the logs of `inventory` and return the names of removed sources. Unchanged sources keep running."""
         wanted = named(inventory.logs)
         ssh_changed = self._inventory is not None and self._inventory.ssh != inventory.ssh
         self._inventory = inventory

@@ -24,9 +24,7 @@ if TYPE_CHECKING:
 SECONDS: Final = 20.0
 """Time limit of a search in seconds. The answer then says how far it came."""
 MOST: Final = 10_000
-"""Most lines in one answer."""
 _CHECKED: Final = 1000
-"""Lines between two checks of the time limit."""
 
 Found = tuple[list[tuple[float, str]], str]
 """Lines found (time and text), and a note."""

@@ -16,7 +16,7 @@ SIGNALS_KEPT = 2000
 
 
 class Unwritten:
-    """See the module.
+    """Buffers signals, boots and durations until they are written to the journal.
 
     Attributes:
         room: whether more signals may come.

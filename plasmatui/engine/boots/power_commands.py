@@ -1,4 +1,4 @@
-"""Power-on orders of our operations, as the beginning of a boot."""
+"""Power-on commands of our operations, as the beginning of a boot."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ _VAIN = (OperationState.FAILED, OperationState.CANCELLED)
 
 
 class PowerOrders:
-    """See the module.
+    """Begins a node's boot when one of our operations powers it on.
 
     Args:
-        number: returns the number of a node's last boot. changed: called with each node that was ordered to boot.
+        number: returns the number of a node's last boot. changed: called with each node that was commanded to boot.
     """
 
     def __init__(
@@ -31,7 +31,7 @@ class PowerOrders:
         self._powered: dict[str, int] = {}  # the last operation checked for powering on a node
 
     def on_row(self, record: OperationRecord, row: NodeRecord) -> None:
-        """Mark a node as powering on once one of our operations sends it the order. One that is refused before that
+        """Mark a node as powering on once one of our operations sends it the command. One that is refused before that
         begins no boot."""
         order = record.order
         if not isinstance(order, PowerOrder) or order.action in (PowerAction.OFF, PowerAction.SOFT):

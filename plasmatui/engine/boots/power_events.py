@@ -16,7 +16,7 @@ NEAR = 30.0
 """Seconds by which the BMC may report the power state later than the machine's first signal."""
 
 EARLY = 1.0
-"""Tolerated clock difference in seconds. Signals older than our power order minus this belong to an earlier boot."""
+"""Tolerated clock difference in seconds. Signals older than our power command minus this belong to an earlier boot."""
 
 MOST_STEPS = 20
 """Most lines of evidence of a power-on: a machine may repeat its self-test for ever."""
@@ -28,9 +28,9 @@ STAGES = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
 class _PowerEvents:
     """Events before a boot.
 
-    `after` is the number of the boot shown when they began. `ordered`: we ordered the boot, so it has no earlier
+    `after` is the number of the boot shown when they began. `ordered`: we commanded the boot, so it has no earlier
     signals. `quiet`: the machine still runs, and its current boot stays visible. `over`: it was switched off again
-    before it gave a sign.
+    before its first signal.
     """
 
     after: int
@@ -102,12 +102,12 @@ class PowerEvents:
 
     def _last_with_signals(self, node: str, shown: int) -> int:
         """Return the number of the last boot that is more than a power-on. The next boot takes over the number of one
-        that stayed silent."""
+        that sent no signal."""
         waiting = self._waiting.get(node)
         return min(shown, waiting.after) if waiting is not None and waiting.power is not None else shown
 
     def failed(self, node: str, told: Evidence) -> None:
-        """Record that a power-on order failed. A boot that still runs is not affected."""
+        """Record that a power-on command failed. A boot that still runs is not affected."""
         prelude = self._waiting.get(node)
         if prelude is None or prelude.power is None or not _is_running(prelude.power):
             return

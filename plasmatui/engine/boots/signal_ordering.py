@@ -66,8 +66,8 @@ class Ordering:
         self._wake.set()
 
     def unkept(self) -> Iterator[tuple[float, Signal]]:
-        """Return held signals that were not returned before. When they are released, `take` is called with a flag
-        for this."""
+        """Return held signals that were not returned before. When they are released, the callback gets a flag for
+        this."""
         new = sorted(held for held in self._heap if held[2] > self._kept)
         self._kept = self._last
         for heard, _, _, signal in new:

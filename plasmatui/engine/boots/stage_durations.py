@@ -1,4 +1,4 @@
-"""Usual duration of boot stages: the median over successful boots, by profile and stage."""
+"""Typical duration of boot stages: the median over successful boots, by profile and stage."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Stage
 
 ENOUGH = 3
-"""Fewest durations needed for a usual time."""
+"""Fewest durations needed for a typical time."""
 
 GOOD = ("installer-up", "healthy")
 
@@ -24,7 +24,7 @@ _BEFORE = frozenset((Stage.OVERRIDE_SET, Stage.POWERING_ON, Stage.FIRMWARE))
 
 
 class UsualTimes:
-    """Collects durations. `profiles` returns the profile of each node."""
+    """Collects durations. `profiles` holds the profile of each node."""
 
     def __init__(self) -> None:
         self.profiles: dict[str, str] = {}
@@ -42,7 +42,7 @@ class UsualTimes:
             self._learn_whole(boot)
 
     def whole(self, boot: BootTimeline) -> float | None:
-        """Return the usual seconds of a whole boot on such machines, separately for disk and network boots. None if
+        """Return the typical seconds of a whole boot on such machines, separately for disk and network boots. None if
         unknown or if there is no boot."""
         profile = self.profiles.get(boot.node, "")
         stages = {span.stage for span in boot.stages}
@@ -71,7 +71,7 @@ class UsualTimes:
         self._sizes.update({(profile, span.stage): span.bytes for span in boot.stages if span.bytes})
 
     def of(self, node: str, stage: Stage) -> float | None:
-        """Return the usual seconds of a stage on nodes with the same profile, None if there are too few samples."""
+        """Return the typical seconds of a stage on nodes with the same profile, None if there are too few samples."""
         key = (self.profiles.get(node, ""), stage)
         usual = self._medians.get(key)
         if usual is None:

@@ -1,7 +1,7 @@
 """Incident bundles: a directory with all evidence about an incident on some nodes, for a bug report.
 
 The layout is the one that `plasmatui replay` reads: `bundle.yaml`, logs in their own formats with their original lines,
-consoles as raw bytes with a timing file. Beside them stand `events.json`, `timelines.json`, `operations.json` and what
+consoles as raw bytes with a timing file. Beside them are `events.json`, `timelines.json`, `operations.json` and what
 operations printed, for people, and the trace, stack traces and versions, for maintainers.
 """
 

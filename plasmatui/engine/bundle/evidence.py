@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from plasmatui.engine.boots.log_feed import LogFeed
 
 DAY = 86400.0
-"""Default time span of a bundle in seconds."""
 
 BEFORE = 60.0
 """Seconds before an operation that its bundle also covers."""

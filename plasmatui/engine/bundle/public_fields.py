@@ -1,4 +1,4 @@
-"""Turns records into the JSON of a bundle. A field that can hold text is left out unless it is listed here."""
+"""Turns records into the JSON of a bundle. A field that can hold text is omitted unless it is listed here."""
 
 from __future__ import annotations
 
@@ -50,8 +50,8 @@ _PUBLIC: Final[Mapping[type, str]] = {
     system.InputChange: "name",
     system.Pin: "revision",
 }
-"""Texts of our own, names and paths. Where they quote a command of the user, `private.withhold` finds it. An order's
-`passphrase` only names a variable or a file."""
+"""Texts of our own, names and paths. Where they quote a command of the user, `private.withhold` finds it. An
+operation's `passphrase` only names a variable or a file."""
 
 _WITHHELD: Final[Mapping[type, str]] = {
     operation.RebootOrder: "run",
@@ -97,7 +97,7 @@ def _names(table: Mapping[type, str], kind: type) -> set[str]:
 
 
 def _can_hold_text(hint: object) -> bool:
-    """A nested struct answers for its own fields."""
+    """Whether a type hint allows text. A nested struct does not count, because its own fields are checked."""
     if arguments := typing.get_args(hint):
         return any(map(_can_hold_text, arguments))
     return hint in (str, bytes, object, typing.Any, dict, list, tuple, msgspec.Raw)

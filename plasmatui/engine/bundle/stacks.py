@@ -13,7 +13,7 @@ from typing import Final
 from plasmatui.paths import crash_dir
 
 MAX_STACKS: Final = 20
-"""The newest ones that are taken from the crash files, and from the log."""
+"""How many of the newest stack traces are taken from the crash files, and how many from the log."""
 
 _ENTRY: Final = re.compile(r"^(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d),\d+ ", re.MULTILINE)
 _FRAME: Final = re.compile(r'[ |]+File ".*", line \d+, in \S+')

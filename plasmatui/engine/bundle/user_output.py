@@ -43,7 +43,8 @@ def remember_typed(record: OperationRecord) -> None:
 
 
 def without_own_output(record: OperationRecord, row: NodeRecord) -> NodeRecord:
-    """The error of a failed command quotes its last lines."""
+    """Return a node's record without what the user's commands have printed. The error of a failed command quotes its
+    last lines."""
     own = own_steps(record, row)
     row = replace(row, steps=tuple(_without_output(step) if step in own else step for step in row.steps))
     return replace(row, message=WITHHELD, evidence=()) if any(map(_has_failed, own)) else row
@@ -57,7 +58,8 @@ def without_arguments(row: NodeRecord) -> NodeRecord:
 
 
 def without_own_errors(events: Iterable[EventLine], operations: Iterable[OperationRecord]) -> tuple[EventLine, ...]:
-    """A node's events repeat the errors of its operations."""
+    """Return the events without the errors of the user's commands. A node's events repeat the errors of its
+    operations."""
     failed = {
         (row.node, f"operation {record.number}")
         for record in operations

@@ -43,8 +43,6 @@ MAX_HISTORY = 4 * 1024 * 1024
 
 @dataclass
 class _Line:
-    """One node's console."""
-
     keeper: ConsoleState = field(default_factory=ConsoleState)  # state reported by the keeper
     readers: dict[int, ConsoleSink] = field(default_factory=dict)
     pen: PenHolder | None = None
@@ -58,7 +56,7 @@ class _Line:
     sender: asyncio.TimerHandle | None = None
     sent: float = 0.0
     needed: float = 0.0  # monotonic time of the last use
-    printed: float = float("-inf")  # the same for the machine's last output
+    printed: float = float("-inf")  # monotonic time of the machine's last output
 
 
 class ConsoleHub:
@@ -250,7 +248,7 @@ class ConsoleHub:
         return await self._recorder.since(node, wall, limit) if node in self._lines else (b"", ())
 
     async def tail(self, node: str, wall: float, limit: int) -> bytes:
-        """Same as `since`, without the times. A node without a console has printed nothing."""
+        """Return what `since` does, without the times. A node without a console has printed nothing."""
         return (await self.since(node, wall, limit))[0] if node in self._lines else b""
 
     async def until(self, node: str, wall: float, limit: int) -> tuple[int, bytes]:

@@ -217,8 +217,8 @@ class SegmentFiles:
 
 
 def _last_stamps(path: Path, size: int, wanted: int) -> list[tuple[float, int]]:
-    """Same as `_stamps`, for at least the last `wanted` bytes. Of a long file, only the end is read. If a crash kept
-    the last write out of it, the times are then early by the bytes of that write."""
+    """Read a timing file like `_stamps`, for at least the last `wanted` bytes. Of a long file, only the end is read. If
+    a crash kept the last write out of it, the times are then early by the bytes of that write."""
     window, length = _WINDOW, path.stat().st_size
     with path.open("rb") as file:
         while window < length:
@@ -284,14 +284,13 @@ class Recording:
         return self.end - self._written
 
     def take(self) -> Chunk | None:
-        """Return the chunk to write. It stays pending until `written` or `refused` is called."""
+        """Return the chunk to write. It stays pending until `written` is called."""
         if not self.unwritten:
             return None
         data = bytes(self._tail[self._written - self._tail_start :])
         return Chunk(self._written, data, tuple(self._stamps))
 
     def written(self, chunk: Chunk, extent: Extent) -> None:
-        """Mark `chunk` as written."""
         self.start = extent.start
         end = chunk.offset + len(chunk.data)
         self._drop_stamps(max(0, end - self._written))

@@ -31,7 +31,8 @@ class _CpuSample:
 
 
 class ActivityReadings:
-    """See the module. Nothing here reaches the store, so a reading causes no event and wakes no client."""
+    """The latest CPU, memory, temperature and wattage of each node. Nothing here reaches the store, so a reading causes
+    no event and wakes no client."""
 
     def __init__(self) -> None:
         self._by_node: dict[str, Activity] = {}
@@ -41,7 +42,7 @@ class ActivityReadings:
         return Activities({node: self._by_node[node] for node in nodes if node in self._by_node})
 
     def take_system(self, node: str, output: str) -> None:
-        """Take what the change probe or a full reading has printed about CPU and memory."""
+        """Record what the change probe or a full reading has printed about CPU and memory."""
         activity = self._by_node.get(node, Activity())
         if (memory := parse_memory(output)) is not None:
             activity = replace(activity, memory=_gauge(memory.percent_used))

@@ -34,7 +34,7 @@ MAX_SUBJECTS: Final = 256
 
 @dataclass
 class _Budget:
-    """A token bucket: `burst` readings at once, and then one in `period` seconds."""
+    """Allows `burst` readings at once, and then one in `period` seconds."""
 
     burst: int
     period: float
@@ -49,8 +49,8 @@ class _Budget:
 
 @dataclass
 class _Node:
-    """`changed`: the subjects that wait for a reading. Each has a budget of its own, so that a flapping unit does not
-    use up the node's. `changed_at`: monotonic seconds."""
+    """The probe of one node. `changed`: the subjects that wait for a reading. Each has a budget of its own, so that a
+    flapping unit does not use up the node's. `changed_at`: monotonic seconds."""
 
     snapshot: Snapshot = field(default_factory=Snapshot)
     task: asyncio.Task[None] | None = None
@@ -61,7 +61,8 @@ class _Node:
 
 
 class Probes:
-    """A node's snapshot outlasts its probe, so a change between two probes is not lost."""
+    """The change probes of all nodes. A node's snapshot outlasts its probe, so a change between two probes is not
+    lost."""
 
     def __init__(self, inventory: Callable[[], Inventory]) -> None:
         self.on_activity: Callable[[str, str], None] = lambda _, __: None  # a node, and its CPU and memory as text

@@ -1,4 +1,4 @@
-"""The boundary of all periodic checks. One that keeps crashing leaves its nodes unmonitored, which is a fault."""
+"""The error boundary of all periodic checks. One that keeps crashing leaves its nodes unmonitored, which is a fault."""
 
 from __future__ import annotations
 

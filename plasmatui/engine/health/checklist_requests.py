@@ -110,7 +110,7 @@ class ChecksRequests:
             await context.close()
 
     async def _first_power(self) -> None:
-        """Read the power of nodes whose BMC has not answered yet. Checks leave out nodes that are not known to run."""
+        """Read the power of nodes whose BMC has not answered yet. Checks skip nodes that are not known to run."""
         unasked = [
             name
             for name, state in self._store.states.items()

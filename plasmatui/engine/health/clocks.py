@@ -24,7 +24,6 @@ class ClockOffset:
 
     @property
     def certain(self) -> float:
-        """The offset in this range that is nearest to none."""
         return min(max(0.0, self.least), self.most)
 
     @property

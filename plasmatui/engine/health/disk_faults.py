@@ -30,7 +30,8 @@ _FINDINGS: Final = {DiskCondition.FAILING: DISK_FAILING, DiskCondition.WARNING: 
 
 
 def name_of(disk: DiskHealth) -> str:
-    """A disk keeps its serial number when it gets another name at a boot."""
+    """Return a disk's serial number, or else its device. A disk keeps its serial number when it gets another name at a
+    boot."""
     return disk.serial or disk.device
 
 
@@ -108,7 +109,7 @@ def reading_of(
         name = _disk_of(fault)
         if name in replaced:
             continue
-        if has_sleepers or problems:  # a disk that sleeps or hangs does not tell its name
+        if has_sleepers or problems:  # a disk that sleeps or hangs does not report its name
             unknown.add(fault.part.name)
         elif fault.finding == DISK_FAILING:
             faults.append(_gone(fault.part, name))
@@ -125,7 +126,8 @@ def _disk_of(fault: PartFault) -> str:
 
 
 def _failure_of(disk: str) -> str:
-    """The failure of a worn-out disk has a name of its own, so that a silence for the wear does not cover it."""
+    """Return the part name for the failure of a worn-out disk. It has a name of its own, so that a silence for the wear
+    does not cover it."""
     return f"{disk} failure"
 
 
@@ -158,6 +160,7 @@ def _fault(finding: str, part: Part, detail: str) -> PartFault:
 
 
 def _gone(part: Part, disk: str) -> PartFault:
-    """A failing disk that no longer answers has not got better. Its name in Linux may now be another disk's."""
+    """Return the fault of a failing disk that has vanished. It has not got better. Its name in Linux may now be another
+    disk's."""
     text = f"the failing disk {disk} no longer answers, and no other disk has taken its place"
     return PartFault(DISK_FAILING, replace(part, label="", detail=""), text)

@@ -35,7 +35,6 @@ RETRY: Final = 300.0
 UNREADABLE_FOR: Final = 600.0
 
 AT_ONCE: Final = 16
-"""Nodes that are read at the same time."""
 
 WAIT: Final = TIMEOUT + 5
 """Seconds for which a command waits for a node's reading."""
@@ -49,7 +48,7 @@ class _Node:
         situation: changes with a boot, and when a disk comes or goes.
         unusable: why smartctl cannot be used, or cannot read the disks. None if it can.
         hung: when each disk last failed to answer. Each such question may leave a process that nothing can end.
-        last: the last health of each disk that had a status in this situation.
+        last: the last health of each disk that had a status since the last boot or change of disks.
     """
 
     situation: int | None = None
@@ -62,7 +61,7 @@ class _Node:
 
 
 class DiskWatch:
-    """See the module."""
+    """Reads SMART data after a node's logins, and turns it into faults of its disks."""
 
     def __init__(self, store: Store, inventory: Callable[[], Inventory], machines: Machines) -> None:
         self._store = store

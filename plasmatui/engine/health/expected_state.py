@@ -35,11 +35,12 @@ RESCUE: Final = "rescue:"
 off; a person has booted its installer. They are stored because each may outlast an engine."""
 
 STAGED: Final = "staged:"
-"""The same for the id of the boot during which a person has chosen the system of the next one."""
+"""Journal key prefix, before a node's name: the id of the boot during which a person has chosen the system of the next
+one."""
 
 COMMAND: Final = "command:"
-"""The same for a node that has run a command of `reboot --run`. The value is `_MAY_RUN` until the command was seen
-to end, and then the time of the node's last login."""
+"""Journal key prefix, before the name of a node that has run a command of `reboot --run`. The value is `_MAY_RUN` until
+the command was seen to end, and then the time of the node's last login."""
 
 _MAY_RUN: Final = b"may run"
 
@@ -116,7 +117,8 @@ class Expectations:
             self._memory.put(COMMAND + node, b"0")  # the login of this reading counts
 
     def _is_well_after_command(self, state: NodeState) -> bool:
-        """Monitoring has excused the node during the operation, so only a later login counts."""
+        """Whether a node has been found healthy since its command of `reboot --run`. Monitoring has excused the node
+        during the operation, so only a later login counts."""
         has_logged_in = self._memory.get(COMMAND + state.name) not in (_MAY_RUN, _last_login(state))
         if state.operation or is_cordoned(state) or not has_logged_in:
             return False
@@ -135,7 +137,8 @@ class Expectations:
         return None if row is None or row.state.ended else row
 
     def _is_held(self, state: NodeState, row: NodeRecord) -> bool:
-        """An operation that a new engine holds has not taken up its nodes again."""
+        """Whether the node's operation is held. An operation that a new engine holds has not taken up its nodes
+        again."""
         if row.state is OperationState.WAITING:
             return bool(self._store.operations.header(state.operation).held)
         return row.state is OperationState.HELD
@@ -149,7 +152,8 @@ class Expectations:
         return not is_blank and bool(self._memory.get(LOGGED_IN + state.name))
 
     def _is_in_rescue(self, state: NodeState) -> bool:
-        """Versions up to 0.8.0 stored no rescue. An installer that runs since then counts as one."""
+        """Whether the node runs an installer because a person has booted it. Versions up to 0.8.0 stored no rescue. An
+        installer that runs since then counts as one."""
         is_meant = self._memory.get(RESCUE + state.name) != _NOT_ORDERED
         return is_meant and state.holds_system and _is_in_installer(state)
 

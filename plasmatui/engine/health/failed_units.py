@@ -1,4 +1,5 @@
-"""Decide from successive readings of a node's units which have failed or crash in a loop, and which only stumbled."""
+"""Decide from successive readings of a node's units which have failed or crash in a loop, and which only had a brief
+failure."""
 
 from __future__ import annotations
 
@@ -20,7 +21,8 @@ GRACE: Final = 120.0
 """Seconds in which a unit may recover without an alert."""
 
 TIMER_GRACE: Final = 720.0
-"""The same for a timer's job, whose next run may succeed: `GRACE` and one periodic reading. A crash loop gets less."""
+"""Seconds in which a timer's job may recover, since its next run may succeed: `GRACE` and one periodic reading. A crash
+loop gets less."""
 
 RECHECK: Final = 60.0
 """Seconds until a unit that was restarted is read again."""
@@ -47,7 +49,8 @@ class _Restarts:
     last: float = 0.0
 
     def observe(self, runs: int, endings: Endings | None, now: float) -> None:
-        """`endings`: of its `runs` since the last reading. None if it was not restarted."""
+        """Update the series with one reading of the unit. `endings`: of its `runs` since the last reading. None if it
+        was not restarted."""
         if endings is None:
             if now - self.last >= STABLE:
                 self.series = self.crashes = 0
@@ -80,7 +83,6 @@ class UnitHistory:
 
     @property
     def last(self) -> Units | None:
-        """The last reading."""
         return self._pace.last
 
     def new_restarts(self, units: Units) -> dict[str, int]:
@@ -103,7 +105,7 @@ class UnitHistory:
 
         Args:
             endings: of the runs before the `new_restarts`.
-            ignored: the patterns of `policy.ignore_units`. explained: the units that another finding speaks for.
+            ignored: the patterns of `policy.ignore_units`. explained: the units that another finding already covers.
         """
         standing = {each.part.name: each.finding for each in known.faults if each.part.source == UNITS}
         alerted = {name for name, finding in standing.items() if finding == UNIT_FAILED}
@@ -115,7 +117,8 @@ class UnitHistory:
         unwell = {name for name in down | frequent | worse if not is_ignored(name, ignored)}
         better = {name for name in standing.keys() - unwell if not is_ignored(name, ignored)}
         undecided = {name for name in better if _is_undecided(name, units)}
-        # A job of Type=simple is active while it runs. If that restarted its grace, it could fail at every run unheard.
+        # A job of Type=simple is active while it runs. If that restarted its grace, it could fail at every run
+        # unnoticed.
         running_again = {name for name in self._failed_since if _is_running_job(name, units)}
         if running_again:
             self._recheck_within(RECHECK)

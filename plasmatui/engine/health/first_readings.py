@@ -15,7 +15,7 @@ FIRST_ANSWERS: Final = 15.0
 
 
 class FirstReadings:
-    """The nodes whose silence does not mean yet that they are healthy."""
+    """The nodes that have not been read yet, so that a lack of findings does not mean that they are healthy."""
 
     def __init__(self, store: Store) -> None:
         self._store = store

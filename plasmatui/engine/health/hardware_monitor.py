@@ -38,7 +38,7 @@ _NO_SENSORS: Final = ("unsupported", "no-bmc")
 
 
 class HardwareWatch:
-    """See the module. A machine that is off is not judged, because its fans stand still."""
+    """Polls the sensors of each BMC. A machine that is off is not evaluated, because its fans stand still."""
 
     def __init__(
         self,
@@ -78,6 +78,7 @@ class HardwareWatch:
             await self._read(node, "sensors")
 
     def _is_steady(self, node: str) -> bool:
+        """Whether a machine is on, past its spin-up, and not disrupted by an operation."""
         state = self._store.states[node]
         stage = state.stage
         starts = stage is not None and stage.outcome == "running" and 0 <= time.time() - stage.begin < SPIN_UP

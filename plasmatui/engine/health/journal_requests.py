@@ -21,7 +21,7 @@ MAX_UNIT_NAME: Final = 255
 
 
 async def journal_of(request: wire.AskJournal, inventory: Inventory, hosts: Hosts) -> wire.Journal:
-    """Raises `ProblemError`."""
+    """Return the journal lines that a client asks for. Raises `ProblemError`."""
     units = _units_of_service(request, inventory) if request.service else request.units[:MAX_UNITS]
     if request.node not in inventory.nodes:
         raise ProblemError("unknown-node", f"the inventory has no node {clean_line(request.node, 64)}")

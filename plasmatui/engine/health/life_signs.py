@@ -1,4 +1,4 @@
-"""Collect the signs of life of nodes that accept no login, and find those that fell silent together.
+"""Collect the signs of life of nodes that accept no login, and find those that became unreachable together.
 
 All waits here use the monotonic clock, because they decide whether a machine may be restarted.
 """
@@ -37,7 +37,8 @@ LAST_WORDS: Final = 30.0
 """Seconds after a boot has stopped in which its console may still print about that."""
 
 TOGETHER: Final = 90.0
-"""Seconds by which the silences of one outage may seem to differ: a login waits for its turn and for its timeout."""
+"""Seconds by which the nodes of one outage may seem to differ in when they became unreachable: a login waits for its
+turn and for its timeout."""
 
 CONVERGENCE: Final = 120.0
 """Seconds after the first node of an outage is back for which the others still belong to it. Spanning tree blocks a
@@ -183,7 +184,8 @@ class LifeSignWatch:
             self.observe(name)
 
     def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
-        """A drained node gets no finding for its silence, so only a failed operation shows that it needs help."""
+        """Note an operation's disruptions and failed logins. A drained node gets no finding for being unreachable, so
+        only a failed operation shows that it needs help."""
         if disrupts_machine(row):  # a reset may begin a self-test that nothing else shows
             self._node(row.node).moved = time.monotonic()
             self._node(row.node).last_lock_up = -math.inf
@@ -238,7 +240,7 @@ class LifeSignWatch:
             node.stopped = now if outcome == "stopped" else None
             if outcome == "stopped":
                 self.read_soon(state.name)  # a login would show that the console is wrong
-            if outcome == "healthy" and node.silence is not None:  # if nobody watches, no login follows to end it
+            if outcome == "healthy" and node.silence is not None:  # if nothing is monitored, no login follows to end it
                 node.silence.has_failed_operation = False
         if state.power.value is not Power.UNKNOWN:
             was_off, node.was_off = node.was_off, state.power.value is Power.OFF
@@ -289,7 +291,7 @@ class LifeSignWatch:
         return Passphrase.STORED if self.can_unlock(state.name) else Passphrase.NOT_STORED
 
     def _group(self) -> None:
-        """Give the nodes whose silences may have begun together one number. Do it at most once a second."""
+        """Give the nodes that may have become unreachable together one number. Do it at most once a second."""
         now = time.monotonic()
         if now - self._grouped < 1.0:
             return
@@ -303,7 +305,8 @@ class LifeSignWatch:
                 group[0].outage = 0
 
     def _unexplained_silences(self) -> Iterator[_Silence]:
-        """A login that has failed before the last boot, or long ago, says nothing about the present."""
+        """Yield the unreachable periods that nothing on their own node explains. A login that has failed before the
+        last boot, or long ago, says nothing about the present."""
         oldest = time.monotonic() - OUTDATED
         for name, node in self._nodes.items():
             state, silence = self._store.states.get(name), node.silence
@@ -316,7 +319,8 @@ class LifeSignWatch:
 
 
 def _is_locked_up(node: _Node) -> bool:
-    """Reports from before the last login count for nothing: an overloaded machine prints them too."""
+    """Whether a console has kept reporting soft lockups, and still does. Reports from before the last login count for
+    nothing: an overloaded machine prints them too."""
     has_lasted = node.last_lock_up - max(node.first_lock_up, node.login) >= LOCK_UP
     return has_lasted and time.monotonic() - node.last_lock_up <= LOCK_UP_PAUSE
 
@@ -330,7 +334,7 @@ def _is_unexplained(state: NodeState) -> bool:
 
 
 def _overlapping(silences: list[_Silence]) -> Iterator[list[_Silence]]:
-    """Yield the groups of silences that may have begun together. They must be sorted by `earliest`."""
+    """Yield the groups of periods that may have begun together. They must be sorted by `earliest`."""
     group: list[_Silence] = []
     latest = -math.inf
     for silence in silences:

@@ -1,6 +1,6 @@
 """The health of the machines themselves, with or without services.
 
-Their errors are stored, because only a new reading ends one. A restart of the engine or a silent BMC does not.
+Their errors are stored, because only a new reading ends one. A restart of the engine or an unreachable BMC does not.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ CRASHING_FOR: Final = 110.0
 """Seconds for which a check may crash before that is a fault."""
 
 OUTDATED: Final = 3600.0
-"""Seconds after which the reading of a system no longer shows that it is well."""
+"""Seconds after which the reading of a system no longer shows that it is healthy."""
 
 POWER_CYCLE: Final = 60.0
 """Seconds after a cancel for which a machine may be off only because the operation's power cycle has not ended.
@@ -85,7 +85,7 @@ class _Failures:
 
 
 class Machines:
-    """See the module."""
+    """Combines the readings of all monitors into each node's findings, and stores its errors."""
 
     def __init__(self, store: Store, inventory: Callable[[], Inventory], memory: Memory) -> None:
         self._store = store
@@ -155,7 +155,7 @@ class Machines:
         self._show_parts(node)
 
     def guard(self, check: str) -> CheckGuard:
-        """Return the boundary for the periodic check of this name."""
+        """Return the error boundary for the periodic check of this name."""
         return CheckGuard(check, self._take_check)
 
     def _take_check(self, node: str, reading: Reading) -> None:
@@ -168,7 +168,8 @@ class Machines:
             self.judge(node)
 
     def _with_source(self, node: str, reading: Reading, patience: float) -> Reading:
-        """A source is a part too, which fails by staying unreadable."""
+        """Return the reading with the health of its source. A source is a part too, which fails by staying
+        unreadable."""
         if not reading.problem:
             self._failures.pop((node, reading.source), None)
             return replace(reading, well=reading.well | {reading.source})
@@ -257,7 +258,7 @@ class Machines:
         return any(each.status is not Health.UNKNOWN and each.service not in missed for each in services)
 
     def is_away(self, state: NodeState) -> bool:
-        """Whether no answer is expected of a node's system, or its silence has a finding that says more."""
+        """Whether no answer is expected of a node's system, or another finding says why it gives none."""
         has_other_finding = state.power.value is Power.OFF or state.runs_installer
         return has_other_finding or not self.expectations.of(state).runs_system
 
@@ -267,7 +268,8 @@ class Machines:
         return has_logged_in and not self.is_away(state)
 
     def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
-        """An operation that has ended excuses nothing, and its own logins count as readings."""
+        """Update a node's findings when its operation ends. An operation that has ended excuses nothing, and its own
+        logins count as readings."""
         state = self._store.states.get(row.node)
         if state is None or not row.state.ended:
             return
@@ -288,7 +290,7 @@ class Machines:
             self.judge(node)
 
     def judge(self, node: str) -> None:
-        """Draw the conclusions from what is known of a node. Nothing is asked."""
+        """Update a node's findings and health from what is known of it. Nothing is asked."""
         state = self._store.states[node]
         self.expectations.observe(state)
         if not self.expectations.of(state).is_changing:  # its faults stay until the operation has ended

@@ -26,7 +26,7 @@ class Comparison:
     Attributes:
         data_disks: those of the inventory, by mount point.
         devices: the kernel's names of the node's disks and partitions.
-        names: None if the lasting names of the disks could not be read.
+        names: None if the persistent names of the disks could not be read.
         without_disk: the mount points of fstab whose device does not exist.
     """
 
@@ -60,7 +60,8 @@ class Comparison:
 
     @cached_property
     def _needed_mounts(self) -> frozenset[str]:
-        """A boot does not end an alert. Only a mount does, or a change of the configuration."""
+        """The mount points whose absence is an error. A boot does not end an alert. Only a mount does, or a change of
+        the configuration."""
         alerted = _missing_names(self.known, FILE_SYSTEMS).intersection(entry.path for entry in self.now.unmounted())
         return alerted.union(self.expected.mounted, self.kept)
 
@@ -77,7 +78,8 @@ class Comparison:
         return reading
 
     def _with(self, reading: Reading, missing: list[PartFault], present: Collection[str] | None) -> Reading:
-        """The earlier faults of a missing part are not over, so the part also counts as unknown."""
+        """Return the reading with the `missing` parts. The earlier faults of a missing part are not over, so the part
+        also counts as unknown."""
         standing = _missing_names(self.known, reading.source)
         names = {fault.part.name for fault in missing}
         if present is None:
@@ -90,7 +92,8 @@ class Comparison:
         )
 
     def _with_pools(self, reading: Reading) -> Reading:
-        """`zpool status -x` is silent of a pool that is well, and also of one that is not imported."""
+        """Return the reading with the pools that are missing. `zpool status -x` does not list a healthy pool, nor one
+        that is not imported."""
         pools = self.now.pools
         missing = self.expected.missing_pools(self.now)
         faults = [_array_fault(name, f"the pool {name} is not imported") for name in missing]
@@ -119,8 +122,8 @@ class Comparison:
         return self._with(replace(reading, unknown=reading.unknown | explained), faults, now.mounted)
 
     def _data_disk_faults(self, reported: Collection[str]) -> Iterator[PartFault]:
-        """A data disk that is there and was never mounted is no fault. It may wait for the next installation, or be
-        named only so that it is erased."""
+        """Yield the faults of data disks that are missing or no longer mounted. A data disk that is there and was never
+        mounted is no fault. It may wait for the next installation, or be named only so that it is erased."""
         on_demand = {entry.path for entry in self.now.fstab or () if not entry.always}
         for path, disk in self.data_disks.items():
             if path in reported or path in on_demand or path in (self.now.mounted or ()):
@@ -161,7 +164,8 @@ def _array_fault(name: str, text: str) -> PartFault:
 
 
 def _mount_faults(entries: Collection[FstabEntry], finding: str) -> list[PartFault]:
-    """The subvolumes of one disk, or the datasets of one pool, are one fault."""
+    """Return the faults of entries that are not mounted. The subvolumes of one disk, or the datasets of one pool, are
+    one fault."""
     by_source: dict[str, list[FstabEntry]] = {}
     for entry in sorted(entries, key=lambda each: (len(each.path), each.path)):
         by_source.setdefault(entry.pool or entry.source, []).append(entry)

@@ -18,8 +18,8 @@ async def _read_nothing(_: str) -> None:
 
 
 class MonitoringForOperations:
-    """`read` logs in to a node and publishes what it shows. `read_why_off` and `read_services` do the same with its
-    BMC and its services."""
+    """Implements `Monitoring` with the engine's monitors. `read` logs in to a node and publishes what it shows.
+    `read_why_off` and `read_services` do the same with its BMC and its services."""
 
     def __init__(
         self,

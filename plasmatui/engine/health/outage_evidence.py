@@ -1,4 +1,4 @@
-"""Decide which part of a BMC's report belongs to this time that a machine is off. Pure functions.
+"""Decide which part of a BMC's report belongs to a machine's present power outage. Pure functions.
 
 A flag counts if it was not set while the machine ran. A record counts if no start follows it, and if it was written
 since the machine last ran. Its age is taken from the BMC's own clock, so that a wrong clock does no harm.
@@ -129,7 +129,8 @@ def seen_off(past: PowerPast, now: float, *, is_by_us: bool = False) -> PowerPas
 
 
 def unseen(past: PowerPast, since: float) -> PowerPast:
-    """A BMC that falls silent while its machine is off may be losing its mains only now."""
+    """Return the history once the power is no longer known. A BMC that becomes unreachable while its machine is off may
+    be losing its mains only now."""
     if past.unseen_since is not None or (past.running_since is None and past.outage is None):
         return past
     outage = past.outage and replace(past.outage, cause_until=past.outage.seen_at)
@@ -137,7 +138,8 @@ def unseen(past: PowerPast, since: float) -> PowerPast:
 
 
 def with_running_flags(past: PowerPast, flags: Mapping[ChassisFlag, bool], now: float) -> PowerPast:
-    """A flag that is set at the first reading, or with which the machine has started, counts as always set."""
+    """Return the history with the flags that a BMC reports while its machine runs. A flag that is set at the first
+    reading, or with which the machine has started, counts as always set."""
     known = dict(past.flags)
     for flag, is_set in flags.items():
         if not is_set:
@@ -150,7 +152,7 @@ def with_running_flags(past: PowerPast, flags: Mapping[ChassisFlag, bool], now: 
 
 
 def explain(past: PowerPast, report: PowerReport, now: float) -> tuple[PowerPast, WhyOff]:
-    """Return why a machine is off, and its past with what must be kept of this report."""
+    """Return why a machine is off, and its history with what must be kept of this report."""
     past = _after_unseen_start(past, report, now)
     outage = past.outage
     assert outage is not None
@@ -189,14 +191,16 @@ def _is_loss_between(begin: float, end: float, record: PowerRecord, report: Powe
 
 
 def _is_repeated_intrusion(record: PowerRecord, outage: Outage, report: PowerReport, now: float) -> bool:
-    """A BMC logs a latched intrusion again when it starts. A record from before it lost power is a real one."""
+    """Whether a record only repeats an old intrusion. A BMC logs a latched intrusion again when it starts. A record
+    from before it lost power is a real one."""
     if record.event is not PowerEvent.LID_OPENED or outage.ran_until is None or not outage.longest_gap:
         return False
     return _may_be_since(outage.ran_until + ROUNDING, record, report, now)
 
 
 def _without_side_effects(records: list[PowerRecord], losses: Sequence[PowerRecord]) -> list[PowerRecord]:
-    """Intel boards log a failure of the power unit as the voltage drops, and "AC lost" when it is back."""
+    """Drop the failures of the power unit that precede a loss of mains. Intel boards log a failure of the power unit as
+    the voltage drops, and "AC lost" when it is back."""
     last_loss = max((index for index, each in enumerate(records) if each in losses), default=0)
     before = [each for each in records[:last_loss] if each.event is not PowerEvent.POWER_UNIT_FAILED]
     return before + records[last_loss:]
@@ -214,7 +218,8 @@ def _with_evidence(reasons: set[OffReason], records: Sequence[PowerRecord], flag
 
 
 def _after_unseen_start(past: PowerPast, report: PowerReport, now: float) -> PowerPast:
-    """If the log shows a run that nobody has seen, what was seen before it says nothing about this outage."""
+    """Return the history after a start that only the log shows. What was seen before that run says nothing about this
+    outage."""
     outage = past.outage
     starts = [each for each in report.records if each.event is PowerEvent.STARTED]
     started = moment(starts[-1], report, now) if starts else None
@@ -247,7 +252,8 @@ def moment(record: PowerRecord, report: PowerReport, now: float) -> float | None
 
 
 def _may_be_since(begin: float, record: PowerRecord, report: PowerReport, now: float) -> bool:
-    """A BMC may lose its clock along with its mains. What it wrote before then may have the right time."""
+    """Whether a record may have been written since `begin`. A BMC may lose its clock along with its mains. What it
+    wrote before then may have the right time."""
     at = moment(record, report, now)
     if at is None:
         at = record.stamp
@@ -265,7 +271,8 @@ def _was_left_open(events: Sequence[PowerEvent]) -> bool:
 
 
 def _has_lost_mains(outage: Outage, report: PowerReport, *, has_record: bool) -> bool:
-    """In a long gap, it may have started after the loss, and have gone off again for another reason."""
+    """Whether lost mains is a reason for this outage. In a long gap, the machine may have started after the loss, and
+    have gone off again for another reason."""
     logs_starts = any(each.event is PowerEvent.STARTED for each in report.records)
     if has_record and logs_starts:
         return True

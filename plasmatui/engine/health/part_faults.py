@@ -34,7 +34,7 @@ class Counter(msgspec.Struct, frozen=True, array_like=True):
 
 
 class KnownDisk(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A disk that has told its SMART status.
+    """A disk that has reported its SMART status.
 
     Attributes:
         first_seen: Unix seconds.
@@ -54,10 +54,10 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
     Attributes:
         faults: also those that are silenced.
         removed: the names of failed parts that have gone without a good reading, the latest last.
-        expected: the supplies, fans and redundancies that the BMC has shown, by their kind.
+        expected: the power supplies, fans and redundancies that the BMC has shown, by their kind.
         old_errors: the error counters of single btrfs disks, as they were first seen.
         holdings: the storage that its boots must bring up. boot_id: of the boot in which that was last read.
-        installation: tells the system that had them from one that was installed later.
+        installation: distinguishes the system that had them from one that was installed later.
         inherited_units: those that had failed before a version that raises alerts for units first read the node, and
             have not recovered since. None until that is known.
         has_systemd: its units have been read.
@@ -105,7 +105,7 @@ def with_reading(known: NodeParts, reading: Reading, now: float) -> NodeParts:
 def _dated(fault: PartFault, earlier: PartFault | None, source: str, now: float) -> PartFault:
     part = replace(fault.part, source=source, since=now, read=now)
     if earlier is not None:
-        # A dead disk soon stops telling its serial number.
+        # A dead disk soon stops reporting its serial number.
         part = replace(part, since=earlier.part.since, serial=part.serial or earlier.part.serial)
     return replace(fault, part=part)
 

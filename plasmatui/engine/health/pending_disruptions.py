@@ -1,7 +1,7 @@
-"""Voters that count as out because an act on them may still take effect.
+"""Voters that count as out because an action on them may still take effect.
 
-A BMC resets a machine some time after it has accepted the order, and `systemctl reboot` returns before anything stops.
-Until then the voter looks healthy. Once it was seen down, its raft groups say when it is back.
+A BMC resets a machine some time after it has accepted the command, and `systemctl reboot` returns before anything
+stops. Until then the voter looks healthy. Once it was seen down, its raft groups say when it is back.
 """
 
 from __future__ import annotations
@@ -20,13 +20,14 @@ OUT: Final = "out:"
 """Journal key prefix, before a node's name: until when it counts as out, in Unix seconds."""
 
 TIMEOUT: Final = 120.0
-"""Seconds after an act within which the voter goes down if it does at all. systemd gives a service 90 s to stop
+"""Seconds after an action within which the voter goes down if it does at all. systemd gives a service 90 s to stop
 (DefaultTimeoutStopSec, systemd-system.conf(5))."""
 
 
 @dataclass
 class _Awaited:
-    """`since`, `until`: monotonic seconds. `down`: the groups in which the voter was seen down."""
+    """A voter that is expected to go down. `since`, `until`: monotonic seconds. `down`: the groups in which the voter
+    was seen down."""
 
     since: float
     until: float
@@ -35,7 +36,7 @@ class _Awaited:
 
 
 class Effects:
-    """See the module. `on_change` is called when a voter begins or ends to count as out."""
+    """Tracks the voters that may still go down. `on_change` is called when a voter begins or ceases to count as out."""
 
     def __init__(self, memory: Memory, on_change: Callable[[], None]) -> None:
         self._memory = memory
@@ -51,7 +52,7 @@ class Effects:
         return max(0.0, self._awaited[node].until - time.monotonic()) if node in self._awaited else 0.0
 
     def recall(self) -> None:
-        """Go on waiting for what the previous engine waited for, or for a voter under its new name."""
+        """Continue to wait for what the previous engine waited for, or for a voter under its new name."""
         now = time.monotonic()
         for node, until in self._memory.under(OUT).items():
             if node in self._awaited:
@@ -60,7 +61,7 @@ class Effects:
                 self._awaited[node] = _Awaited(now, now + left)
 
     def expect(self, node: str, *, acting: bool) -> None:
-        """Count a voter as out from now on. While an act on it runs (`acting`), the time does not pass."""
+        """Count a voter as out from now on. While an action on it runs (`acting`), the time does not pass."""
         now = time.monotonic()
         awaited = self._awaited.get(node)
         if acting or awaited is None:

@@ -18,7 +18,7 @@ TOGETHER: Final = 4
 """At most this many checks begin in one tick. Each takes 10 to 20 ms of CPU, so 1000 at once would stall the engine."""
 
 URGENT_TOGETHER: Final = 16
-"""The same for urgent checks, so that a fault of 50 nodes shows within seconds."""
+"""The limit for one tick if checks are urgent, so that a fault of 50 nodes shows within seconds."""
 
 AFTER_CRASH: Final = 60.0
 """Seconds until a check that has crashed is repeated."""
@@ -31,7 +31,7 @@ SETTLE: Final = 10.0
 
 
 class Rounds:
-    """Calls `check` for each node that is `wanted`. A slow check delays no other.
+    """Calls `check` for each node that `wanted` accepts. A slow check delays no other.
 
     `check` returns whether it has read the node. Only that shows that an earlier crash is over.
     """
@@ -68,7 +68,7 @@ class Rounds:
         self.within(node, 0.0)
 
     def request(self, urgent: Iterable[str]) -> None:
-        """Go on for one round although nobody listens, and check these nodes first."""
+        """Continue for one round although nobody listens, and check these nodes first."""
         self._requested_until = time.monotonic() + self._round
         for node in urgent:
             if node not in self._running:
@@ -80,7 +80,7 @@ class Rounds:
         return max(self._interval, len(self._store.nodes) * SPACING)
 
     async def run(self, heard: Callable[[], bool]) -> None:
-        """Check until cancelled, but only while the results are `heard` by somebody, or after a `request`."""
+        """Check until cancelled, but only while `heard` returns true, or after a `request`."""
         async with asyncio.TaskGroup() as tasks:
             while True:
                 await asyncio.sleep(TICK)

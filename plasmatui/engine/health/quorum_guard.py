@@ -1,4 +1,4 @@
-"""Quorum guard: no order of this engine may cost a raft group its majority."""
+"""Quorum guard: no operation of this engine may cost a raft group its majority."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
 
 SEEN = "raft:"
-"""Journal key: a raft group once had voters. If it is silent now, this is not a new cluster."""
+"""Journal key prefix: a raft group once had voters. If it is unreachable now, this is not a new cluster."""
 
 OVERRIDE = "To force it, add --override-quorum CLUSTER"
 
@@ -35,12 +35,12 @@ POLL = 0.5
 
 
 class QuorumGuard:
-    """See `operations.ports.Guard`. A node counts as lost from `enter` until `leave`, and while an act on it may
-    still take effect (`pending_disruptions.py`); after that its own services decide.
+    """Implements `operations.runner.interfaces.Guard`. A node counts as lost from `enter` until `leave`, and while an
+    action on it may still take effect (`pending_disruptions.py`); after that its own services decide.
 
     Until a raft group was seen, there is either no cluster yet and nothing to guard, or a cluster that cannot be read
     from here. The guard assumes the first only if every voter runs no installed system (`undeclared_clusters.py`), or
-    is in a running operation that passed the same check. Otherwise a voter is only disturbed when a user overrides the
+    is in a running operation that passed the same check. Otherwise a voter is only disrupted when a user overrides the
     guard.
 
     Args:
@@ -79,11 +79,11 @@ class QuorumGuard:
         self._delayed: set[str] = set()  # nodes on which a delayed step runs
 
     def recall(self) -> None:
-        """Read which effects the previous engine waited for, once the journal is loaded."""
+        """Read which disruptions the previous engine waited for, once the journal is loaded."""
         self._effects.recall()
 
     async def run(self) -> None:
-        """Watch for the effects of acts on voters, until cancelled."""
+        """Watch for the effects of actions on voters, until cancelled."""
         while True:
             if self._effects.nodes:
                 await self._groups()
@@ -157,7 +157,7 @@ class QuorumGuard:
         return Judgement(" ".join(lines), notes, verdict)
 
     def _together(self, groups: tuple[RaftGroup, ...], voters: list[str]) -> dict[str, Verdict]:
-        """Judge voters that could each go alone, with those before them out."""
+        """Return the verdicts for voters that could each go alone, with those before them out."""
         from plasmatui.cluster.quorum import verdict
 
         found: dict[str, Verdict] = {}
@@ -286,7 +286,7 @@ class QuorumGuard:
         return f"Run `plasmatui undrain {out[0]}` first" if out else ""
 
     def _elsewhere(self, targets: frozenset[str]) -> str:
-        """Return which other voters are taken away by engines on other hosts, and who ordered it, "" for none."""
+        """Return which other voters are taken away by engines on other hosts, and by whom, "" for none."""
         taken = [(node, holder) for node, holder in self._coordinator.away().items() if node not in targets]
         return "; ".join(f"{node} is reserved by {holder}" for node, holder in taken[:3])
 
@@ -342,7 +342,7 @@ class QuorumGuard:
     async def _judge(
         self, targets: list[frozenset[str]], *, restores: bool = False, later: bool = False
     ) -> tuple[tuple[RaftGroup, ...], list[Verdict]]:
-        """Read the current groups and judge the loss of each of `targets`. `later`: once the effects of operations
+        """Read the current groups and evaluate the loss of each of `targets`. `later`: once the effects of operations
         that have ended were seen."""
         from plasmatui.cluster.quorum import Verdict, merged, verdict
 

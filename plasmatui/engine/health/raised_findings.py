@@ -1,4 +1,4 @@
-"""Track the findings that one watcher raised, and clear them when they are over."""
+"""Track the findings that one monitor raised, and clear them when they are over."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from plasmatui.model.node import Finding
 
 
 class Raised:
-    """Findings of one watcher. Those of others are not touched. `source`: event source of the findings."""
+    """Findings of one monitor. Those of others are not touched. `source`: event source of the findings."""
 
     def __init__(self, store: Store, source: str) -> None:
         self._store = store

@@ -28,7 +28,6 @@ DAY: Final = 86400.0
 """Seconds for which a repair is remembered after its cause has gone."""
 
 MOST: Final = 40
-"""Attempts that are kept for a node."""
 
 _REFUSALS: Final = ("refused", "locked", "busy")
 """The planner is asked about these before each step, so they need not be remembered."""
@@ -71,7 +70,8 @@ class Attempts:
         return diagnose(evidence_of(state, self._store.groups, time.time(), is_rented=is_rented))
 
     def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
-        """An operation that was cancelled or refused has not shown whether it would help."""
+        """Record an ended operation as an attempt. An operation that was cancelled or refused has not shown whether it
+        would help."""
         state = self._store.states.get(row.node)
         key = (record.number, row.node)
         if not row.state.ended:
@@ -109,7 +109,8 @@ class Attempts:
             self._set(state.name, kept)
 
     def _has_just_helped(self, attempt: Attempt, state: NodeState, cause: Cause | None) -> bool:
-        """An operation excuses the faults of its node, so their absence shows nothing until it was read again."""
+        """Whether the cause of an open attempt is gone now. An operation excuses the faults of its node, so their
+        absence shows nothing until it was read again."""
         if attempt.over or _may_last(attempt.cause, cause):
             return False
         if attempt.cause is None:
@@ -120,16 +121,17 @@ class Attempts:
 
 
 def _could_run(record: OperationRecord, row: NodeRecord, state: NodeState) -> bool:
-    """`recover` boots from the network only to select a generation. If that boot fails, it has not tried one. What
-    fails in the installer is a fault of the node's own disks or boot menu."""
+    """Whether an operation came far enough to try its repair. `recover` boots from the network only to select a
+    generation. If that boot fails, it has not tried one. What fails in the installer is a fault of the node's own disks
+    or boot menu."""
     has_failed_phase = any(each.phase is Phase.BOOT and each.state is PhaseState.FAILED for each in row.phases)
     has_failed_netboot = has_failed_phase and not state.runs_installer
     return not (isinstance(record.order, RecoverOrder) and has_failed_netboot)
 
 
 def _may_last(then: Cause | None, now: Cause | None) -> bool:
-    """A cause that comes earlier in the diagnosis hides the later ones. An attempt without a cause counts for as long
-    as the node does not do its work."""
+    """Whether the cause `then` may still hold. A cause that comes earlier in the diagnosis hides the later ones. An
+    attempt without a cause counts for as long as the node does not do its work."""
     if now is None:
         return False
     if then is None:

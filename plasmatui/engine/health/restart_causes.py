@@ -1,4 +1,4 @@
-"""Say why a boot has ended without a shutdown. Pure functions. The cause is information, and decides no act."""
+"""Say why a boot has ended without a shutdown. Pure functions. The cause is information, and decides no action."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Notice that a node has restarted although nobody meant it, also if it is up again by now."""
+"""Notice that a node has restarted although nobody meant it, even if it is up again by now."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ class Restarts:
     """Compares the boot id at each login with the one before.
 
     Attributes:
-        console_until: see `Consoles.until`. power_report: see `WhyOffWatch.report`.
+        console_until: see `ConsoleHub.until`. power_report: see `WhyOffWatch.report`.
         on_cause: is called when a node's findings have changed between two logins.
     """
 
@@ -218,7 +218,8 @@ class Restarts:
         return last_lines(before_firmware(output).replace(b"\r", b"\n"), PANIC_LINES)
 
     async def _add_event_log(self, node: str, end: BootEnd, seen_at: float, *, is_counted: bool) -> None:
-        """This is a task of its own, because a slow BMC must not hold up the logins to other nodes."""
+        """Add what the BMC has logged to the evidence of a restart. This is a task of its own, because a slow BMC must
+        not hold up the logins to other nodes."""
         booted_at = max(seen_at, time.time() - end.traces.uptime)
         report = await self._wait_for_report(node)
         del self._asking_bmc[node]
@@ -234,7 +235,8 @@ class Restarts:
         self.on_cause(node)
 
     async def _wait_for_report(self, node: str) -> PowerReport:
-        """A BMC that has lost its mains too is only tried again after a pause."""
+        """Return the BMC's report, or an empty one if it gives none in time. A BMC that has lost its mains too is only
+        tried again after a pause."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(BMC_TIMEOUT):
                 while True:

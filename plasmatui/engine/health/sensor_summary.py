@@ -27,7 +27,8 @@ _OUTPUT: Final = re.compile(r"out", re.IGNORECASE)
 
 
 def temperature_of(sensors: Iterable[SensorReading]) -> float | None:
-    """Return that of the hottest processor, or else of the hottest part. A BMC's own chip is often the hottest."""
+    """Return the temperature of the hottest processor, or else of the hottest part. A BMC's own chip is often the
+    hottest."""
     measured = [
         (sensor.name, sensor.value)
         for sensor in sensors

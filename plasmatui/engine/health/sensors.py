@@ -1,4 +1,4 @@
-"""Decide from a BMC's sensors which parts are well, have failed, or are unreadable. Pure functions."""
+"""Decide from a BMC's sensors which parts are healthy, have failed, or are unreadable. Pure functions."""
 
 from __future__ import annotations
 
@@ -55,7 +55,8 @@ class Sensors:
         self.expected = self._expect()
 
     def _by_name(self, readings: Sequence[SensorReading]) -> dict[str, SensorReading]:
-        """Dell calls the sensors of both supplies and processors "Status". Such names get their kind, and keep it."""
+        """Return the sensors by a unique name. Dell calls the sensors of both power supplies and processors "Status".
+        Such names get their kind, and keep it."""
         count = Counter(each.name for each in readings)
         in_use = {*self._standing, *(name for names in self._known.expected.values() for name in names)}
         named = {}
@@ -122,7 +123,8 @@ class Sensors:
         return gone
 
     def _lost_redundancies(self, faults: Mapping[str, PartFault]) -> dict[str, PartFault]:
-        """Return those that no failed part explains. A server that was bought with one supply has lost nothing."""
+        """Return the lost redundancies that no failed part explains. A server that was bought with one power supply has
+        lost nothing."""
         explained = {fault.part.kind for fault in faults.values()}
         if PartKind.DISK in explained:
             explained.add(PartKind.ARRAY)
@@ -171,7 +173,8 @@ class Sensors:
         return kind in self.expected or bool(self._present(kind))
 
     def _problem(self, hidden: set[str]) -> str:
-        """Many BMCs have a resource that never works. That counts only if it hides a known part, or all."""
+        """Return why the reading is incomplete, or "". Many BMCs have a resource that never works. That counts only if
+        it hides a known part, or all."""
         if hidden:
             return f"the BMC has no reading of {', '.join(sorted(hidden))}"
         if self._unreadable and not self._sensors:
@@ -182,7 +185,8 @@ class Sensors:
         return bool(self._temperatures())
 
     def is_too_hot(self) -> bool:
-        """A temperature can also be critical because it is too low, as that of a broken sensor."""
+        """Whether a temperature is critically high. A temperature can also be critical because it is too low, as that
+        of a broken sensor."""
         critical = (each for each in self._temperatures() if _LEVELS.get(each.health, 0) >= _LEVELS["critical"])
         return any(each.value is None or each.value > _COLD for each in critical)
 

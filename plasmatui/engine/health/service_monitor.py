@@ -1,7 +1,7 @@
 """Check the services of all nodes and the raft groups periodically, and publish the results.
 
-An inventory without a cluster costs nothing: without a CA, or before any service ever answered, nothing is queried. A
-silent node is unknown. This is a finding only if its services should answer.
+An inventory without a cluster costs nothing: without a CA, or before any service ever answered, nothing is queried.
+An unresponsive node is unknown. This is a finding only if its services should answer.
 """
 
 from __future__ import annotations
@@ -42,14 +42,14 @@ if TYPE_CHECKING:  # httpx takes a fifth of a second
 FAST: Final = 3.0
 NORMAL: Final = 10.0
 SLOW: Final = 20.0
-"""Seconds between the starts of two checks: after a change or during operations, normally, and when all is well and
+"""Seconds between the starts of two checks: after a change or during operations, normally, and when all is healthy and
 no client is connected. With the time limits of two requests, a dead service is seen within 30 s."""
 
 FRESH: Final = 30.0
-"""Seconds after a change during which checks run at the fast pace."""
+"""Seconds after a change during which checks run at the fast interval."""
 
 FEW: Final = 200
-"""Number of services up to which all are checked at the fast pace. With more, only those of the nodes concerned."""
+"""Number of services up to which all are checked at the fast interval. With more, only those of the nodes concerned."""
 
 AT_ONCE: Final = 128
 """Nodes that are checked at once. `HealthChecks` limits the requests further."""
@@ -60,7 +60,7 @@ COST: Final = 0.003
 takes a quarter of a millisecond of CPU. So checks use 2 % of a core, and never more than a tenth."""
 
 SILENCES: Final = (10.0, 20.0, 40.0, 60.0)
-"""Seconds until a silent node is queried again, by the number of checks without an answer."""
+"""Seconds until an unresponsive node is queried again, by the number of checks without an answer."""
 
 VOTERS: Final = "voters:"
 """Journal key prefix, before a raft group's name: the nodes of its voters when it was last read."""
@@ -87,7 +87,8 @@ def pace_of(*, changed: float, running: bool, attached: bool, well: bool, asked:
 
 @dataclass
 class _Silence:
-    """A silent node: number of checks without an answer, time of the next query, and its state at that time."""
+    """For an unresponsive node: the number of checks without an answer, the time of the next query, and its state at
+    that time."""
 
     looks: int
     again: float
@@ -95,10 +96,10 @@ class _Silence:
 
 
 class HealthWatch:
-    """See the module.
+    """Polls the services and the raft groups, at an interval that depends on what is happening.
 
     Args:
-        running: whether operations run. attached: whether clients are. stood_still: see `asking_again`.
+        running: whether operations run. attached: whether clients are connected. stood_still: see `asking_again`.
     """
 
     def __init__(
@@ -173,7 +174,7 @@ class HealthWatch:
         self._wake.set()
 
     async def look(self, nodes: Collection[str] = ()) -> None:
-        """Check the raft groups and these nodes now, or all, including silent ones. Return when done."""
+        """Check the raft groups and these nodes now, or all, including unresponsive ones. Return when done."""
         self._requested.update(nodes or self._store.nodes)
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiting.append(future)
@@ -232,7 +233,7 @@ class HealthWatch:
 
     async def _rest(self, begin: float) -> None:
         """Wait for the next check of all nodes. It may become due earlier, for example when an operation begins.
-        Meanwhile check the nodes concerned."""
+        Meanwhile check the nodes that are busy or have changed."""
         pause = FAST
         while not self._wake.is_set() and (left := begin + self._pace() - time.monotonic()) > 0:
             with contextlib.suppress(TimeoutError):
@@ -242,7 +243,7 @@ class HealthWatch:
                 concerned = self._concerned()
                 asked = sum(len(self._store.services[node].services) for node in concerned)
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(left - pause):  # a silent node must not delay the check of all
+                    async with asyncio.timeout(left - pause):  # an unresponsive node must not delay the check of all
                         with self._cluster_guard.checking(()):  # only the check of all decides
                             await self._look_closer(concerned)
                 pause = max(FAST, asked * COST)
@@ -266,7 +267,7 @@ class HealthWatch:
             or silence.known != _known(self._store.states[node])
         )
 
-    # --- one look -------------------------------------------------------------------------------------------------
+    # --- one check ---------------------------------------------------------------------------------------------------
 
     async def _look(self, *, forced: bool, only: set[str] | None = None) -> None:
         if not (forced or self.active):
@@ -306,8 +307,8 @@ class HealthWatch:
             await asyncio.gather(self._look_at_all(self._checks, nodes, trend=False), groups)
 
     async def _look_at_all(self, checks: HealthChecks, nodes: list[str], *, trend: bool = True) -> None:
-        """Check these nodes. Those that were silent have a task each, because it only waits. The others share some:
-        a thousand tasks would take 3 MB."""
+        """Check these nodes. Those that were unresponsive have a task each, because it only waits. The others share
+        some: a thousand tasks would take 3 MB."""
         silent = [node for node in nodes if node in self._silent]
         others = iter([node for node in nodes if node not in self._silent])
 
@@ -334,7 +335,8 @@ class HealthWatch:
         return health_of(node, service, state.facts.workload(service), off=self._is_off(node))
 
     def _count_vms(self, node: str, found: tuple[ServiceHealth, ...]) -> None:
-        """PlasmaVMC is not polled again: its health has the number of VMs. A drain knows more of its own node."""
+        """Record the node's number of VMs. PlasmaVMC is not polled again: its health has the number of VMs. A drain
+        knows more of its own node."""
         from plasmatui.workloads.plasmavmc import PlasmaVmc, counted
 
         health = next((each for each in found if each.service == PlasmaVmc.name), None)
@@ -425,7 +427,7 @@ class HealthWatch:
         )
 
     async def _look_at_groups(self, clients: ClusterClients, due: list[str]) -> None:
-        """Check the raft groups with reachable members. A group of only silent members keeps its state."""
+        """Check the raft groups with reachable members. A group of only unresponsive members keeps its state."""
         from plasmatui.engine.health.service_states import QUORUM_FINDINGS, group_state, news_of, quorum_findings
 
         named = {name: clients.nodes_of(name) for name in clients.inventory.raft_services}
@@ -459,7 +461,7 @@ class HealthWatch:
 
 
 def _known(state: NodeState) -> tuple[object, ...]:
-    """Return the values that make a silent node worth a new query when they change."""
+    """Return the values that make an unresponsive node worth a new query when they change."""
     boot = None if state.stage is None else (state.stage.stage, state.stage.outcome)
     return state.power.value, state.lifecycle, state.operation, boot, state.signs.is_silent
 

@@ -75,7 +75,8 @@ class ServiceRoutes:
         return target.address
 
     async def _has_direct_route(self, endpoint: Endpoint, address: str, target: Target) -> bool:
-        """An open SSH port is remembered, because sshd and fail2ban penalise repeated connections without a login."""
+        """Whether this host can connect to the node directly. An open SSH port is remembered, because sshd and fail2ban
+        penalise repeated connections without a login."""
         if endpoint.has_answered_directly:
             return True
         path = address, source_towards(address)
@@ -89,7 +90,8 @@ class ServiceRoutes:
         return service_answers or ssh_answers
 
     async def _is_closed_on_purpose(self, endpoint: Endpoint, address: str, *, bypasses_jump: bool) -> bool:
-        """The node's running rules decide, since the flake may already admit this host. Raises CommandError."""
+        """Whether the node's firewall deliberately keeps this host from the service. The node's running rules decide,
+        since the flake may already admit this host. Raises CommandError."""
         inventory, node = self._inventory(), endpoint.node
         service = inventory.services.get(endpoint.service)
         if service is None or not is_store(service):
@@ -125,7 +127,8 @@ def _may_be_forwarded(inventory: Inventory, target: Target) -> bool:
 
 
 def _admits_the_cluster(allowed: frozenset[IPv4Network], firewall: Firewall, node: str) -> bool:
-    """The node's own network stands for the cluster, because its rules may be older than other nodes."""
+    """Whether an allow list admits the cluster. The node's own network stands for the cluster, because its rules may be
+    older than other nodes."""
     own = firewall.openings.sources_of(node)
     if not own:  # the rule for a rented server is the user's
         return bool(allowed)

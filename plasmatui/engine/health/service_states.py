@@ -34,7 +34,6 @@ SERVICE_FINDINGS: Final = (
 QUORUM_FINDINGS: Final = ("quorum-lost", "quorum-at-risk")
 
 EVIDENCE: Final = 8
-"""Most lines of evidence in a finding."""
 
 NOTABLE_FACTOR: Final = 2.0
 NOTABLE_MS: Final = 20.0
@@ -57,7 +56,7 @@ FIRST_START: Final = 300.0
 """Seconds that the services of a newly installed node get to answer. An update gives them as long (`--settle`)."""
 
 FOUND_ON: Final = 25.0
-"""The same for a node that was found running: it is asked three times."""
+"""Seconds that the services of a node that was found running get to answer: it is asked three times."""
 
 
 def has_come_up(state: NodeState, health: Health) -> bool:
@@ -67,7 +66,8 @@ def has_come_up(state: NodeState, health: Health) -> bool:
 
 
 def silence_is_wrong(state: NodeState, expected: Expected, answered: float | None, now: float = 0.0) -> bool:
-    """Return whether silent services are a finding. They are none while the machine is off or boots, which has its own.
+    """Return whether unresponsive services are a finding. They are none while the machine is off or boots, which has
+    its own.
 
     Args:
         answered: Unix seconds of the last answer of a service, 0 if before this engine started, None for never.
@@ -83,7 +83,7 @@ def silence_is_wrong(state: NodeState, expected: Expected, answered: float | Non
 
 
 def is_missed_on_purpose(state: NodeState, expected: Expected, now: float) -> bool:
-    """Whether it is no news that Kubernetes, Slurm or Ceph misses a node: it is off or in a rescue on purpose, or it
+    """Whether it is expected that Kubernetes, Slurm or Ceph misses a node: it is off or in a rescue on purpose, or it
     boots, or has just done so. A boot ends no fault that the node had before."""
     stage = state.stage
     is_joining = stage is not None and stage.outcome == "healthy" and end_of_wait(stage.since, REJOIN, now)
@@ -139,7 +139,7 @@ def _notable(before: float, after: float) -> bool:
 
 
 def reason(found: Iterable[ServiceHealth]) -> str:
-    """Summarise the services that are not well: "iam failed, flashdns silent"."""
+    """Summarise the services that are not healthy: "iam failed, flashdns silent"."""
     named = [
         f"{each.service} {each.status if each.status is not Health.UNKNOWN else 'silent'}"
         for each in found

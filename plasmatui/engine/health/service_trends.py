@@ -60,7 +60,7 @@ class _Points:
     __slots__ = ("_numbers",)
 
     def __init__(self) -> None:
-        self._numbers = array("f")  # by turns latency and count of unwell nodes
+        self._numbers = array("f")  # by turns latency and count of unhealthy nodes
 
     def add(self, latency: float, unwell: int) -> None:
         self._numbers.extend((latency, unwell))

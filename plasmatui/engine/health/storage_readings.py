@@ -1,4 +1,4 @@
-"""Read a node's arrays and file systems over SSH. Each source is well, has faults, or is unreadable by itself."""
+"""Read a node's arrays and file systems over SSH. Each source is healthy, has faults, or is unreadable by itself."""
 
 from __future__ import annotations
 
@@ -57,7 +57,8 @@ class Circumstances:
 
 @dataclass(frozen=True)
 class Storage:
-    """The result. For `old_errors`, `holdings`, `kept_mounts` and `boot_id`, see `NodeParts`.
+    """What a reading of a node's storage has found. For `old_errors`, `holdings`, `kept_mounts` and `boot_id`, see the
+    fields of `NodeParts` in which they are stored.
 
     Attributes:
         disks: the usage of the system's own file systems. skipped: how many file systems were not asked for theirs.
@@ -79,7 +80,8 @@ class Storage:
 
 
 async def read_storage(host: Host, first: Sequence[Completed | None], given: Circumstances) -> Storage:
-    """Go on from the answers to `FIRST_QUESTIONS`. Raises `CommandError` if the connection fails."""
+    """Read a node's storage, starting from the answers to `FIRST_QUESTIONS`. Raises `CommandError` if the connection
+    fails."""
     mount_table, ext4, md, links, fstab = first
     known = given.known
     names = raid_status.DiskNames(output_of(links))
@@ -162,14 +164,16 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
 
 
 def _ending_nothing(reading: Reading, known: NodeParts) -> Reading:
-    """During a boot or a shutdown, a part that is not listed may be neither missing nor repaired."""
+    """Return a reading that ends no fault by omission. During a boot or a shutdown, a part that is not listed may be
+    neither missing nor repaired."""
     standing = {fault.part.name for fault in known.faults if fault.part.source == reading.source}
     unlisted = standing - reading.well - {fault.part.name for fault in reading.faults} - {reading.source}
     return replace(reading, unknown=reading.unknown | unlisted)
 
 
 def _md(done: Completed | None, names: raid_status.DiskNames, mounts: filesystems.Mounts) -> Reading:
-    """An array that is not mounted itself may hold the system below LVM or LUKS."""
+    """Return the reading of the md arrays. An array that is not mounted itself may hold the system below LVM or
+    LUKS."""
     if done is None or done.status != 0:
         return Reading(raid_status.MD, problem=why_failed("cat /proc/mdstat", done))
     return raid_status.parse_md(output_of(done), names, data_arrays=mounts.other_sources)
@@ -181,7 +185,7 @@ def _zfs(done: Completed | None, names: raid_status.DiskNames, mounts: filesyste
         failed_before = {part.name for part in parts if part.array and part.array.state.lacks_disk}
         output = output_of(done) or done.err.decode(errors="replace")
         return zfs.parse_zfs(output, names, mounts.booted_from, failed_before)
-    # A container may lie on its host's pool, and has no zpool.
+    # A container may be stored on its host's pool, and has no zpool.
     is_mounted = any(each.kind == "zfs" for each in mounts.watched)
     if done is not None and (done.status == NOT_INSTALLED or (zfs.is_absent(done) and not is_mounted)):
         return Reading(ZFS)
@@ -189,7 +193,7 @@ def _zfs(done: Completed | None, names: raid_status.DiskNames, mounts: filesyste
 
 
 def _without_lvm(links: Completed | None, known: NodeParts) -> Reading:
-    """The volumes are gone only if the list of disks says so."""
+    """Return the LVM reading of a node without volumes. The volumes are gone only if the list of disks says so."""
     standing = frozenset(fault.part.name for fault in known.faults if fault.part.source == lvm.LVM)
     return Reading(lvm.LVM, unknown=standing if links is None else frozenset())
 

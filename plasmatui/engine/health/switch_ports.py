@@ -20,7 +20,7 @@ _DECODER: Final = msgspec.msgpack.Decoder(tuple[SwitchPort, ...])
 
 
 class SwitchPorts:
-    """See the module."""
+    """Publishes and stores the switch ports that LLDP has shown for each node."""
 
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store

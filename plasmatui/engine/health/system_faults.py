@@ -67,7 +67,7 @@ class Examination:
 
 
 class Examiner:
-    """See the module."""
+    """Reads a node's units and storage, and raises and ends their faults."""
 
     def __init__(self, store: Store, inventory: Callable[[], Inventory], machines: Machines) -> None:
         self._store = store
@@ -77,7 +77,8 @@ class Examiner:
         self._booting: dict[str, tuple[str, float]] = {}  # a boot that has not finished, and when it was first seen
 
     async def examine(self, node: str, host: Host, answers: Sequence[Completed | None], boot_id: str) -> Examination:
-        """Go on from the answers to `QUESTIONS`. Raises `CommandError` if the connection fails."""
+        """Read a node's units and storage, starting from the answers to `QUESTIONS`. Raises `CommandError` if the
+        connection fails."""
         of_units, *of_storage = answers
         known = self._known(node)
         units = units_of(of_units)
@@ -145,7 +146,8 @@ class Examiner:
         return history.recheck
 
     def _known(self, node: str) -> NodeParts:
-        """A system that was installed since may have another layout."""
+        """Return what is known of the parts of the node's present installation. A system that was installed since may
+        have another layout."""
         known = self._machines.parts(node)
         installation = self._machines.installation(node)
         if known.installation == installation:
@@ -161,7 +163,8 @@ class Examiner:
         return time.monotonic() - self._booting[node][1] >= BOOT_TIMEOUT
 
     def _inherited_units(self, node: str, units: Units | None) -> tuple[str, ...] | None:
-        """An upgrade of plasmatui raises no alert for what the site has been living with."""
+        """Return the units that had failed before plasmatui raised alerts for units, or None if that is not known yet.
+        An upgrade of plasmatui raises no alert for what the site has been living with."""
         known = self._machines.parts(node)
         if known.inherited_units is not None:
             standing = {fault.part.name for fault in known.faults}
@@ -173,7 +176,7 @@ class Examiner:
         return tuple(sorted(failing_units(units)))
 
     def _explained_units(self, node: str, units: Units, storage: Storage) -> Collection[str]:
-        """One cause raises one alert."""
+        """Return the units whose failure another finding or a drain explains. One cause raises one alert."""
         inventory = self._inventory()
         state = self._store.states[node]
         subjects = (part for finding in state.findings for part in finding.subjects)

@@ -61,10 +61,10 @@ if TYPE_CHECKING:  # asyncssh takes a fifth of a second
 
 PACE: Final = 600.0
 AGAIN: Final = 60.0
-"""Seconds between two automatic checks of a node: normally, and while it has an error, or its BMC is silent."""
+"""Seconds between two automatic checks of a node: normally, and while it has an error, or its BMC is unreachable."""
 
 SILENT_AGAIN: Final = 30.0
-"""The same while it gives no answer at all."""
+"""Seconds between two checks of a node that gives no answer at all."""
 
 CONNECTED_NODES: Final = 200
 """On a site of up to this size, connections stay open between two checks. Their keepalives show within a minute that
@@ -89,9 +89,9 @@ _ROOMS: Final = (
 
 @dataclass(frozen=True)
 class _Look:
-    """The result of a check. Without a login there is no `examination`. `refused`: as opposed to being silent.
-    `login`: its monotonic seconds. `is_port_closed`: the machine has refused the connection.
-    `is_in_initrd`: its initrd asks for the passphrase."""
+    """The result of a check. Without a login there is no `examination`. `refused`: as opposed to being unreachable.
+    `login`: its monotonic seconds. `is_port_closed`: the machine has refused the connection. `is_in_initrd`: its initrd
+    asks for the passphrase."""
 
     system: NodeSystem
     examination: Examination | None = None
@@ -104,7 +104,7 @@ class _Look:
 
 
 class SystemLooks:
-    """See the module.
+    """Logs in to the nodes periodically and on request, and publishes the state of their systems.
 
     Args:
         hosts: SSH to the nodes. hardware: reads a node's power and sensors.
@@ -148,7 +148,7 @@ class SystemLooks:
         }
 
     async def run(self, heard: Callable[[], bool]) -> None:
-        """See `Rounds.run`."""
+        """Check the nodes until cancelled. See `Rounds.run`."""
         self._first_readings.publish()
         try:
             await self._rounds.run(heard)
@@ -165,7 +165,8 @@ class SystemLooks:
         return self._expects_login(node) or self._may_be_installed(node) or self._may_have_left_installer(node)
 
     def _may_have_left_installer(self, node: str) -> bool:
-        """Without a console, only a login shows that. The host key of its system tells that from the installer."""
+        """Whether a node in a rescue may run its system again. Without a console, only a login shows that. The host key
+        of its system tells that from the installer."""
         return self._store.states[node].in_rescue and self._machines.has_logged_in(node)
 
     def _follow(self, node: str) -> bool:
@@ -206,7 +207,8 @@ class SystemLooks:
             self._disconnect(host)
 
     def _disconnect(self, host: Host) -> None:
-        """An operation shares the connection, and may need it to roll back. A reading of SMART shares it, too."""
+        """Close a connection unless it is in use. An operation shares the connection, and may need it to roll back. A
+        reading of SMART shares it, too."""
         state = self._store.states.get(host.node)
         if (state is None or not state.operation) and not self.disks.is_reading(host.node):
             host.disconnect()
@@ -291,7 +293,8 @@ class SystemLooks:
         return self._machines.activity.of(self._store.nodes)
 
     def _is_unread(self, node: str) -> bool:
-        """A login that has failed keeps its own pace, however often a script asks."""
+        """Whether a node was never tried, or awaits a reading. A login that has failed keeps its own interval, however
+        often a script asks."""
         return not self._was_tried(node) or self._store.states[node].signs.awaits_reading
 
     def _was_tried(self, node: str) -> bool:
@@ -354,7 +357,7 @@ class SystemLooks:
         await asyncio.shield(task)
 
     async def _look_in_turn(self, node: str, *, stay: bool = True) -> bool:
-        """Return whether the node was read."""
+        """Check a node and publish the result. Return whether it was read."""
         look = await self._read(node, stay=stay and len(self._store.nodes) <= CONNECTED_NODES)
         if not self._runs(node):  # it was switched off meanwhile, or an operation has begun
             return False
@@ -365,7 +368,7 @@ class SystemLooks:
         return look.examination is not None
 
     async def _read(self, node: str, *, stay: bool) -> _Look:
-        """`stay`: leave the connection open."""
+        """Read a node's system, and turn a failure into a result. `stay`: leave the connection open."""
         await self._import_rooms()
         from plasmatui.operations.disk_unlock.unattended_unlock import initrd_asks
         from plasmatui.remote.connection_errors import ConnectError, Why, login_defect
@@ -483,7 +486,7 @@ class SystemLooks:
             release()
 
     async def _ask_host(self, node: str, host: Host, release: Callable[[], None]) -> _Look:
-        """`release`: closes the connection, unless it is still needed."""
+        """Log in and run the commands of one check. `release`: closes the connection, unless it is still needed."""
         async with asyncio.timeout(NODE_LIMIT):
             identity, state = await read_facts(host)
         login = time.monotonic()
@@ -605,7 +608,7 @@ def drift_of(state: SystemFacts) -> str:
 
 
 def _evidence(system: NodeSystem, *, is_staged: bool) -> dict[str, tuple[str, ...]]:
-    """Return the evidence for each finding that this reading decides. It is empty where all is well."""
+    """Return the evidence for each finding that this reading decides. It is empty where nothing is wrong."""
     versions = f"runs {system.active}, boots next {system.next}, was booted {system.booted}"
     has_drifted = system.drift and system.active != system.next and not is_staged
     evidence = {

@@ -1,5 +1,5 @@
-"""Check whether a voter may belong to a cluster that we cannot see. Needed before a voter is disturbed while no raft
-group was ever seen. Silence proves nothing; a machine that cannot run a member does."""
+"""Check whether a voter may belong to a cluster that we cannot see. Needed before a voter is disrupted while no raft
+group was ever seen. A lack of answers proves nothing; a machine that cannot run a member does."""
 
 from __future__ import annotations
 
@@ -57,6 +57,7 @@ def _installing(state: NodeState) -> bool:
 
 
 def _nothing_boots(state: NodeState) -> bool:
-    """Return whether the firmware found nothing to boot. A failed network boot is not enough: the machine may have gone
-    on to its disk, with a silent console. `idle` does not use this, because a running workload can be asked."""
+    """Return whether the firmware found nothing to boot. A failed network boot is not enough: the machine may have
+    continued with its disk, without output on the console. `idle` does not use this, because a running workload can be
+    asked."""
     return state.stage is not None and state.stage.nothing_boots

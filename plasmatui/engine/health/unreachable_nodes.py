@@ -17,16 +17,17 @@ SEEN_BOOT: Final = 900.0
 """Seconds without a login that may be a reboot: normally, and while a boot is seen to run."""
 
 DOWN: Final = 120.0
-"""The same if the BMC or all services are silent too, or if the system has vanished. A reboot seldom silences a BMC,
-and closes its connections first."""
+"""Seconds without a login after which a machine is down, if its BMC or all services are unreachable too, or if the
+system has vanished. A reboot seldom makes a BMC unreachable, and closes its connections first."""
 
 TOGETHER: Final = 90.0
-"""Seconds within which the nodes of one outage are found silent."""
+"""Seconds within which the nodes of one outage are found unreachable."""
 
 
 @dataclass
 class _Silence:
-    """`since`: monotonic seconds. `problem`, `read`: why the last login failed, and its Unix seconds."""
+    """A series of failed logins. `since`: monotonic seconds. `problem`, `read`: why the last login failed, and its Unix
+    seconds."""
 
     since: float
     problem: str = ""
@@ -45,21 +46,21 @@ def other_silence(state: NodeState) -> str:
 
 
 class Silences:
-    """See the module."""
+    """Tracks the nodes whose logins fail, and raises the findings for a lost login and a machine that is down."""
 
     def __init__(self, machines: Machines) -> None:
         self._machines = machines
         self._silent: dict[str, _Silence] = {}
-        self._suspected: dict[str, float] = {}  # since when something else is silent
+        self._suspected: dict[str, float] = {}  # since when something else is unreachable
         self._logged_in: dict[str, float] = {}
         self._vanished: dict[str, float] = {}
-        self._outage = float("-inf")  # when the last machine that is down fell silent
+        self._outage = float("-inf")  # when the last machine that is down became unreachable
 
     def __contains__(self, node: str) -> bool:
         return node in self._silent
 
     def unanswered(self) -> list[str]:
-        """Return the nodes that are silent, as opposed to those that refuse us."""
+        """Return the nodes that give no answer, as opposed to those that refuse us."""
         return [node for node, silence in self._silent.items() if not silence.refused]
 
     def forget(self, node: str) -> None:
@@ -68,18 +69,18 @@ class Silences:
         self._vanished.pop(node, None)
 
     def vanished(self, node: str) -> None:
-        """Note that a system has fallen silent without closing its connection."""
+        """Note that a system has become unreachable without closing its connection."""
         self._vanished.setdefault(node, time.monotonic())
 
     def logged_in(self, node: str, at: float) -> None:
-        """`at`: monotonic seconds. The machine may have died during the questions after the login."""
+        """Note a login at the monotonic time `at`. The machine may have died during the questions after the login."""
         self._vanished.pop(node, None)
         self._silent.pop(node, None)
         if node in self._suspected:
             self._logged_in[node] = at
 
     def becomes_suspect(self, state: NodeState) -> bool:
-        """Return whether its BMC or its services have just fallen silent."""
+        """Return whether its BMC or its services have just become unreachable."""
         if not other_silence(state):
             self._suspected.pop(state.name, None)
             return False
@@ -90,7 +91,7 @@ class Silences:
     def login_failed(self, node: str, problem: str, *, refused: bool, defect: Defect | None = None) -> None:
         silence = self._silent.get(node)
         if silence is None or silence.refused != refused:
-            # In a large outage, a node waits for its turn. It has been silent for as long as its BMC.
+            # In a large outage, a node waits for its turn. It has been unreachable for as long as its BMC.
             since = self._suspected.get(node, time.monotonic())
             if self._logged_in.get(node, float("-inf")) >= since:
                 since = time.monotonic()
@@ -101,7 +102,7 @@ class Silences:
         silence.read = time.time()
 
     def judge(self, state: NodeState) -> None:
-        """Report a silence that has lasted long enough."""
+        """Report a node whose logins have failed for long enough."""
         silence = self._silent.get(state.name)
         if silence is None:
             return

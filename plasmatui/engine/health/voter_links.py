@@ -27,7 +27,7 @@ async def split_without(
     inventory: Inventory,
     hosts: Callable[[], Hosts],
 ) -> Remark | None:
-    """Return why a group that one of `targets` leads would get no new leader, None if nothing speaks against it."""
+    """Return why a group that one of `targets` leads would get no new leader, None if nothing shows that."""
     from plasmatui.checks.reachability import Port, probe
     from plasmatui.cluster.quorum import Remark
 

@@ -48,7 +48,8 @@ _DECODER: Final = msgspec.msgpack.Decoder(PowerPast)
 
 
 class WhyOffWatch:
-    """See the module. A machine that runs is asked nothing: its flags come with the readings that are made anyway."""
+    """Polls the BMCs of machines that are off for the reason. A machine that runs is asked nothing: its flags come with
+    the readings that are made anyway."""
 
     def __init__(
         self, store: Store, memory: Memory, machines: Machines, controller: Callable[[str], Controller]
@@ -63,7 +64,7 @@ class WhyOffWatch:
         self._turns = asyncio.Semaphore(AT_ONCE)
 
     def recall(self, away: float) -> None:
-        """Note that nobody has watched the power for the last `away` seconds."""
+        """Note that the power was not monitored for the last `away` seconds."""
         since = max(0.0, time.time() - away)
         for node in self._store.nodes:
             self._keep(node, outage_evidence.unseen(self._past(node), since))

@@ -27,10 +27,10 @@ CHECK: Final = "workload check"
 
 
 class WorkloadWatch:
-    """See the module.
+    """Polls the workload clusters, and publishes what they say of each node.
 
     Args:
-        attached: whether clients are.
+        attached: whether clients are connected.
 
     Attributes:
         on_health: called when the health of a node's workload may have changed.
@@ -79,7 +79,7 @@ class WorkloadWatch:
         self._wake.set()
 
     def take(self, service: str, found: Mapping[str, WorkloadFacts]) -> None:
-        """Publish what differs from the facts that stand."""
+        """Publish what differs from the current facts."""
         now, health_changed = time.monotonic(), False
         for node, facts in found.items():
             if node not in self._store.states:

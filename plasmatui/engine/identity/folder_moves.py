@@ -40,7 +40,8 @@ class Owners:
 
 @dataclass(frozen=True)
 class Moved:
-    """`notes`: sentences for the user. `doubts`: the directories in which a node's folder may be another machine's."""
+    """The outcome of `move_folders`. `notes`: sentences for the user. `doubts`: the directories in which a node's
+    folder may be another machine's."""
 
     notes: list[str]
     doubts: dict[str, list[Path]]

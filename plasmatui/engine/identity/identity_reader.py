@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 FEW: Final = 32
-"""Nodes up to which an order to BMCs logs in to their systems, and waits for the BMCs while it is planned. A larger
+"""Nodes up to which an operation on BMCs logs in to their systems, and waits for the BMCs while it is planned. A larger
 one logs in only to the voters."""
 
 OTHERS: Final = 64
@@ -57,10 +57,10 @@ FRESH: Final = 5.0
 """Seconds during which a system that answered is not asked again."""
 
 SILENT: Final = 60.0
-"""The same for one that did not, so that an order waits only once for it."""
+"""Seconds during which a system that did not answer is not asked again, so that an operation waits only once for it."""
 
 RARELY: Final = 300.0
-"""The same for any system, where an order does not use SSH itself."""
+"""Seconds during which no system is asked again, where an operation does not use SSH itself."""
 
 CHECK_LIMIT: Final = 60.0
 """Seconds for reading a whole rack for `check --online`."""
@@ -75,7 +75,7 @@ _BMC_CHECK = "which machine the BMC belongs to"
 
 
 class Survey:
-    """See the module."""
+    """Asks BMCs and systems which machine they are, and passes the answers on to `KnownMachines`."""
 
     def __init__(self, store: Store, known: KnownMachines, machines: Machines, systems: Systems) -> None:
         self._store = store
@@ -128,8 +128,8 @@ class Survey:
                 return
 
     def _ask_voters(self, depth: Depth) -> list[asyncio.Task[None]]:
-        """Confirm the voters for an order that is too large for logging in everywhere: they are few, and none of its
-        BMCs may be theirs. All its nodes wait for one task."""
+        """Confirm the voters for an operation that is too large for logging in everywhere: they are few, and none of
+        its BMCs may be theirs. All its nodes wait for one task."""
 
         async def ask() -> None:
             voters = [
@@ -264,7 +264,7 @@ class Survey:
 
     def _candidates(self, asked: set[str], *, only_off: bool) -> list[str]:
         """Return the nodes whose systems were never read or should be off, the most suspect and the most valuable
-        first. `only_off`: leave out those that are known to be on."""
+        first. `only_off`: skip those that are known to be on."""
         states, nodes = self._store.states, self._store.nodes
         found = (
             node
@@ -299,11 +299,11 @@ class Survey:
     # --- asking ---------------------------------------------------------------------------------------------------
 
     async def _ask_systems(self, nodes: list[str], depth: Depth, *, own: bool, wait_for_off: bool = False) -> None:
-        """Ask the systems that are due. `own`: the order depends on them, so an older answer does not count."""
+        """Ask the systems that are due. `own`: the operation depends on them, so an older answer does not count."""
 
         def is_due(node: str) -> bool:
             if depth is not Depth.GLANCE and self._serves(node) and not self._logins.get(node, (False,))[-1]:
-                return self._is_due(node, FRESH, FRESH)  # it runs, and has yet to tell
+                return self._is_due(node, FRESH, FRESH)  # it runs, and has yet to identify itself
             return self._is_due(node, *((FRESH, SILENT) if own else (RARELY, RARELY)))
 
         def should_answer(node: str) -> bool:
@@ -321,15 +321,16 @@ class Survey:
             await _within(max(0.0, self._logins[node][1] + limit - time.monotonic()), [self._tasks[node, "ssh"]])
 
     def _shows_life(self, node: str) -> bool:
-        """Whether a system that is being read is worth waiting for. Services that answer beside a silent sshd are
-        worth it only if they should be off."""
+        """Whether a system that is being read is worth waiting for. Services that answer beside an unresponsive sshd
+        are worth it only if they should be off."""
         if (node, "ssh") not in self._tasks or node not in self._logins:
             return False
         host = self._connecting.get(node)
         return (host is not None and host.alive) or (self._is_off(node) and self._serves(node))
 
     def _ask_system(self, node: str, *, keep: bool = False) -> asyncio.Task[None] | None:
-        """`keep`: leave the connection open for the order."""
+        """Start reading a node's system, if there is anything to ask. `keep`: leave the connection open for the
+        operation."""
         if not (self._route(node) or self._serves(node) or node in self._known.alive_and_off):
             return None
         return self._spawn(node, "ssh", lambda: self._read_system(node, keep=keep))
@@ -397,7 +398,8 @@ class Survey:
         return self._route(node, "bmc"), state.bmc.since if state is not None else 0.0
 
     async def _read_bmc(self, node: str, *, full: bool) -> None:
-        """If the BMC reports what another node's did, ask that one again: the two may have changed addresses."""
+        """Read a BMC's identity. If the BMC reports what another node's did, ask that one again: the two may have
+        changed addresses."""
         before = self.marks(node)[0]
         await self._read_one_bmc(node, full=full)
         uuid = self.marks(node)[0]
@@ -414,7 +416,7 @@ class Survey:
             check_skipped(node, _BMC_CHECK, error.message)
             session, lost = (*self._session(node), full), error.id in ("timeout", "bmc-reset")
             if error.id in ("unsupported", "rejected") or (lost and self._unanswered.get(node) == session):
-                self._sessions[node] = session  # it is there, and does not tell
+                self._sessions[node] = session  # it is there, and does not identify its machine
             elif lost:  # once may be chance
                 self._unanswered[node] = session
             return
@@ -454,6 +456,6 @@ async def _load_ssh() -> None:
 
 
 async def _within(seconds: float | None, tasks: list[asyncio.Task[None]]) -> None:
-    """Wait for tasks, at most so long. They go on afterwards."""
+    """Wait for tasks, at most so long. They continue afterwards."""
     if seconds != 0.0 and (running := [task for task in tasks if not task.done()]):
         await asyncio.wait(running, timeout=seconds)

@@ -49,7 +49,7 @@ def this_machine() -> Identity:
 
 
 class KnownMachines:
-    """See the module. An engine that never learns an identity builds nothing."""
+    """The evidence about which machine each node is. An engine that never learns an identity builds nothing."""
 
     def __init__(self, store: Store, inventory: Callable[[], Inventory], memory: Memory) -> None:
         self._store = store
@@ -82,8 +82,8 @@ class KnownMachines:
         return identity.contradictions(node, self.rack, system)
 
     def verdict(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
-        """Same as `contradictions`, for an answer that leaves the engine. The node's finding does not wait for its
-        batch, so a script that was refused finds it with its next command."""
+        """Return `contradictions` and update the node's finding, for an answer that leaves the engine. The node's
+        finding does not wait for its batch, so a script that was refused finds it with its next command."""
         found = self.contradictions(node, system)
         if (found or node in self._reported) and node in self._store.nodes:
             self._settle(node)
@@ -110,7 +110,7 @@ class KnownMachines:
             self._timer = asyncio.get_running_loop().call_later(BATCH, self._report)
 
     def on_signal(self, node: str, signal: Signal, heard: float) -> None:
-        """Take a MAC from the node's console, or the UUID that its network card sends to the servers."""
+        """Take a MAC from the node's console, or the UUID that its NIC sends to the servers."""
         if not (signal.mac if signal.node else signal.uuid) or node not in self._store.nodes:
             return
         source = "console" if signal.node else "dhcp"
@@ -131,7 +131,7 @@ class KnownMachines:
             self.update(node)
 
     def silent_while_on(self, node: str, *, silent: bool) -> None:
-        """Record whether the node's address stayed silent while its BMC said on."""
+        """Record whether the node's address gave no answer while its BMC said on."""
         before = self._silent.pop(node, None)
         if silent and (since := self._since(node, Power.ON)) >= 0:
             self._silent[node] = since

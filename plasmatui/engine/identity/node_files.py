@@ -26,7 +26,8 @@ from plasmatui.units import first_few
 
 
 class NodeFiles:
-    """See the module. `reading` is held while an inventory is applied, which may add moves."""
+    """Moves the folders of renamed and retired nodes, and saves the site's host keys. `reading` is held while an
+    inventory is applied, which may add moves."""
 
     def __init__(
         self,
@@ -73,7 +74,7 @@ class NodeFiles:
             raise ProblemError("refused", " ".join(unmoved))
 
     def end_doubts(self, nodes: Collection[str]) -> None:
-        """Call this when a plan that has named the doubts is confirmed."""
+        """Forget the doubts about these nodes. Call this when a plan that has named the doubts is confirmed."""
         for prefix in (DOUBT, FOLDER_DOUBT):
             for name in self._memory.under(prefix).keys() & nodes:
                 self._memory.put(prefix + name, b"")

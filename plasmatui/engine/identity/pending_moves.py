@@ -14,8 +14,6 @@ from plasmatui.operations.runner.pending_folder_moves import names_in
 
 
 class Whereabouts(Enum):
-    """Where a machine's folder is."""
-
     OLD_NAME = auto()
     NEW_NAME = auto()
     UNKNOWN = auto()
@@ -38,7 +36,8 @@ class Directory:
 
 @dataclass(frozen=True)
 class Decision:
-    """`moves`: those that are due in a directory. `doubts`: the names whose folders may be another machine's."""
+    """What must happen in one directory. `moves`: those that are due. `doubts`: the names whose folders may be another
+    machine's."""
 
     moves: dict[str, str]
     doubts: frozenset[str]

@@ -1,4 +1,4 @@
-"""What the engine keeps under a node's name belongs to its machine: notes, lock, host key and other facts.
+"""Keep a machine's stored state attached to it when its node is renamed: notes, lock, host key and other facts.
 
 They follow a rename as soon as the inventory is read, since a lock must hold under the new name. Nothing in the site's
 folder changes here. Its moves are only noted, for `node_files.py`.
@@ -57,7 +57,8 @@ DOUBT: Final = "machine-doubt:"
 
 FOLDERS: Final = "folders:"
 FOLDER_DOUBT: Final = "folder-doubt:"
-"""The same for the fingerprints of its folders, and for the directories in which its folder may be another's."""
+"""Journal key prefixes for the fingerprints of a node's folders, and for the directories in which its folder may be
+another's."""
 
 _FOLLOWING: Final = (
     NOTES,
@@ -107,7 +108,7 @@ def is_set_aside(name: str) -> bool:
 
 
 class Belongings:
-    """See the module."""
+    """Recognises renamed, replaced and retired machines in a new inventory, and moves their stored state."""
 
     def __init__(self, store: Store, memory: Memory, keys: HostKeyFile) -> None:
         self._store = store
@@ -116,8 +117,8 @@ class Belongings:
         self._machines: dict[str, Machine] = {}
 
     async def follow(self, inventory: Inventory, in_use: Inventory) -> bool:
-        """Follow an inventory that was just read. `in_use` still has the old entries of nodes in operations.
-        Return whether the journal's facts have moved, and must be recalled."""
+        """Apply the renames of an inventory that was just read. `in_use` still has the old entries of nodes in
+        operations. Return whether the journal's facts have moved, and must be restored."""
         before = await self._known_machines(inventory)
         now = machines_of(inventory)
         moves, doubts = self._decide(before, now, in_use)
@@ -155,7 +156,8 @@ class Belongings:
         return identify({name: Machine(marks)}, self._machines).renamed.get(name, name)
 
     async def _known_machines(self, inventory: Inventory) -> dict[str, Machine]:
-        """Return what the names stood for. Of machines that a new journal has never seen, the site's files tell."""
+        """Return what the names stood for. For machines that a new journal has never seen, the site's files are
+        used."""
         known = self._memory.read(MACHINE, _MACHINES, Machine())
         in_files = list((await asyncio.to_thread(machines_that_left_the_flake, inventory)).items())
         with contextlib.suppress(CommandError):  # each login to a node reports it

@@ -15,7 +15,7 @@ from plasmatui.operations.runner.runner import Busy
 
 
 class OrderedNodes:
-    """See the module.
+    """Holds back inventory changes of busy nodes, and shows a notice about them.
 
     Args:
         busy: the nodes that operations work on, or will.
@@ -38,7 +38,7 @@ class OrderedNodes:
             changed: nodes that an operation has just changed itself.
         """
         busy = {node: each for node, each in self._busy().items() if node in used.nodes and node not in changed}
-        # One that is not begun is not begun any more when it was taken out.
+        # A node that has not started will not start once it is removed from the inventory.
         gone = {node: each.number for node, each in busy.items() if node not in read.nodes and each.begun}
         other = {
             node: each.number

@@ -35,7 +35,6 @@ class Withheld:
 
     @property
     def said(self) -> tuple[str, ...]:
-        """Describe each of these operations."""
         return tuple(f"operation {number}: {record.held}" for number, record in self._records.items())
 
     def keep(self, record: OperationRecord) -> None:

@@ -12,7 +12,7 @@ from plasmatui.operations.runner.site_access import Change
 
 
 class Amendments:
-    """See the module. `reload` makes the engine use the new file for the changed nodes."""
+    """Writes the inventory edits of operations. `reload` makes the engine use the new file for the changed nodes."""
 
     def __init__(self, path: Callable[[], Path], reload: Callable[[frozenset[str]], Awaitable[None]]) -> None:
         self._path = path
@@ -20,7 +20,7 @@ class Amendments:
         self._lock = asyncio.Lock()
 
     async def apply(self, change: Change) -> str:
-        """See `operations.site.Site.amend`."""
+        """Write an edit and reload the inventory. Return the diff. See `Site.amend`."""
         async with self._lock:
             edit = await asyncio.to_thread(self._write, change)
             if edit.before == edit.after and not edit.nodes:  # otherwise a person may have made the change meanwhile

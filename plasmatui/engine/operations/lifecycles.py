@@ -69,7 +69,8 @@ class Lifecycles:
         self._store.tell(node, SOURCE, after_work(state))
 
     def _is_worked_on(self, node: str) -> bool:
-        """A resumed operation waits at first, but already has steps."""
+        """Whether an operation has begun on a node and has not ended. A resumed operation waits at first, but already
+        has steps."""
         operations = self._store.operations
         rows = (operations.row(number, node) for number in operations)
         unended = (row for row in rows if row is not None and not row.state.ended)

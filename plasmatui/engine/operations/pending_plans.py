@@ -1,4 +1,4 @@
-"""Plans that go on without the client that asked for them, and then wait for an answer. A plan changes no machine,
+"""Plans that continue without the client that asked for them, and then wait for an answer. A plan changes no machine,
 so they are kept in memory only."""
 
 from __future__ import annotations
@@ -28,7 +28,6 @@ from plasmatui.text import clean_line
 log = logging.getLogger(__name__)
 
 MOST = 20
-"""Plans that may be pending at once."""
 OUTPUT_LINES = 500
 """The last lines of a plan's output that are kept."""
 LIFETIME = 24 * 3600.0
@@ -101,7 +100,7 @@ class PendingPlans:
         return wire.PlanKept(pending)
 
     def supersede(self, order: Order | UnknownOrder, nodes: Collection[str], *, by: str | None = None) -> None:
-        """Drop the plans of the same order for these nodes, or for some of them. `by`: only those of this user."""
+        """Drop the plans of the same operation for these nodes, or for some of them. `by`: only those of this user."""
         for pending in self._store.pending:
             is_covered = set(pending.request.nodes).issubset(nodes)
             if is_covered and by in (None, pending.by) and _is_same_order(pending.request.order, order):
@@ -174,7 +173,8 @@ def _is_meant(session: Session, request: wire.PlanOrder) -> bool:
 
 
 def _is_same_order(first: Order, second: Order | UnknownOrder) -> bool:
-    """Options may differ, but arguments may not: `power on` and `power off` are two orders."""
+    """Whether two requests are for the same operation. Their options may differ, but their arguments may not: `power
+    on` and `power off` are two operations."""
     if not isinstance(second, BaseOrder) or type(first) is not type(second):
         return False
     arguments = (each for each in settings(type(first)) if not each.options[0].flags)

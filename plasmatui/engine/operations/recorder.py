@@ -19,11 +19,10 @@ INTENT_LIMIT = 3.0
 """Longest time in seconds that a step waits for the journal. A slow disk must not stop a machine."""
 
 ENOUGH = 3
-"""Fewest runs of a step needed for a usual time."""
 
 
 class JournalLedger:
-    """The ledger of operations. See `operations.ports.Ledger`.
+    """Records operations in the journal and the store. See `operations.runner.interfaces.Ledger`.
 
     Args:
         on_touch: called when an operation took or released a node.

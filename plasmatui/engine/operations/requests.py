@@ -106,7 +106,7 @@ class OperationRequests:
         }
 
     def left(self, session: Session) -> None:
-        """Take back the orders of a client that has gone, as far as they still wait for other operations."""
+        """Withdraw the operations of a client that has gone, as far as they still wait for other operations."""
         for number in self._attached.pop(session.id.number, ()):
             self._runner.take_back(number, session.id.user, session.id.origin)
 
@@ -247,10 +247,10 @@ class OperationRequests:
         return wire.OperationReply(record)
 
     def _check_order(self, session: Session, record: OperationRecord) -> None:
-        """Check the user's role: continuing or retrying an operation needs the same role as ordering it.
+        """Check the user's role: continuing or retrying an operation needs the same role as starting it.
 
         Raises:
-            ProblemError: "role": this user may not order it.
+            ProblemError: "role": this user may not start it.
         """
         needed = role_of_order(record.order)
         if not session.role.covers(needed):
@@ -294,7 +294,7 @@ class OperationRequests:
         await self._marks.refresh()
         self._marks.refuse(session, nodes, break_lock=body.break_lock)
         await self._put_files_in_place(order, nodes)
-        order = with_flake(order, flake_of(body.planned))  # the flake may have been mended since the first try
+        order = with_flake(order, flake_of(body.planned))  # the flake may have been fixed since the first try
         order = with_nix_path(order_of_retry(order, body.planned, body.bases or {}), session.nix_path, body.planned)
         if changed := await self._changed(session, body, order, nodes, record.pace, failed):
             plan = plan_of_retry(changed.plan, {node.node: node for node in failed}, record.number)

@@ -23,7 +23,7 @@ MAX_LOG = SHOWN_OUTPUT
 """Bytes of one node's output in an operation that are written as they come, without the times of the lines."""
 
 KEPT_END = 256_000
-"""Bytes that are kept of the end of longer output: the cause of a failure stands there."""
+"""Bytes that are kept of the end of longer output: the cause of a failure is there."""
 
 MAX_PENDING = 64_000_000
 """Most bytes of all logs that wait for the disk. Beyond that, a log keeps its end only."""
@@ -34,7 +34,7 @@ KEPT = 500
 """Number of recent operations whose logs and jobs are kept. Unfinished ones are always kept."""
 
 KEPT_BYTES = 1_000_000_000
-"""The same in bytes, for logs and for jobs. The newest operation is kept whatever its size."""
+"""Most bytes that are kept of logs, and of jobs. The newest operation is kept whatever its size."""
 
 TIDY_PACE = 3600.0
 """Seconds between two cleanups, because an engine may run for months."""
@@ -151,7 +151,8 @@ def prune(directory: Path, unfinished: frozenset[int], kept: int = KEPT) -> None
 
 
 def prune_by_bytes(directory: Path, unfinished: frozenset[int]) -> None:
-    """Same as `prune`, with as many as fit into `KEPT_BYTES`. This looks at every file, so no start waits for it."""
+    """Remove the logs of old operations, and keep as many as fit into `KEPT_BYTES`. This looks at every file, so no
+    start waits for it."""
     total = kept = 0
     for number in reversed(_numbers(directory)[-KEPT:]):
         for folder, _, names in os.walk(directory / str(number)):

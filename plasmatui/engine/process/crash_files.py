@@ -19,7 +19,7 @@ log = logging.getLogger(__name__)
 
 
 def write_crash_file(error: BaseException, where: str) -> Path | None:
-    """Write a crash file with the stack frames. Local variables and the error text are left out, because they may
+    """Write a crash file with the stack frames. Local variables and the error text are omitted, because they may
     contain secrets."""
     try:
         make_private(crash_dir())
@@ -39,7 +39,7 @@ def write_crash_file(error: BaseException, where: str) -> Path | None:
 
 
 def handle_faults(loop: asyncio.AbstractEventLoop) -> None:
-    """Write a crash file for unexpected errors in callbacks, tasks and threads. The engine goes on."""
+    """Write a crash file for unexpected errors in callbacks, tasks and threads. The engine continues."""
 
     def in_loop(_: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")

@@ -30,7 +30,7 @@ from plasmatui.paths import EnginePaths, crash_dir
 
 @dataclass(frozen=True)
 class Description:
-    """See the module.
+    """Builds the engine's status, its welcome to clients, and what other engines learn of it.
 
     Attributes:
         id: name of this engine among others. started: Unix seconds.
@@ -103,7 +103,6 @@ class Description:
         )
 
     def info(self) -> wire.EngineInfo:
-        """Return what other engines are told."""
         user = user_name()
         host, read = socket.gethostname(), tuple(sorted(self.consoles.read_nodes))
         clients, operations = self.server.clients, summaries(self.store.operations.values())

@@ -12,7 +12,6 @@ IDLE: Final = 1800.0
 """Default seconds without clients after which the engine stops, unless it records consoles."""
 
 _PACE = 5.0
-"""Most seconds between two checks."""
 
 
 class Idleness:

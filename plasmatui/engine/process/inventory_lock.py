@@ -17,7 +17,7 @@ class Claim:
     there."""
 
     def __init__(self, paths: EnginePaths) -> None:
-        """Raises `EngineRunsError` if another engine runs, `OSError` if no lock can be created."""
+        """Take the locks. Raises `EngineRunsError` if another engine runs, `OSError` if no lock can be created."""
         self.problem = ""
         self._locks: list[EngineLock] = []
         try:

@@ -1,4 +1,4 @@
-"""Keeps the notice of a lost journal standing, also across restarts, until a person has acknowledged it."""
+"""Keeps showing the notice of a lost journal, even across restarts, until a person has acknowledged it."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def emptied(paths: EnginePaths) -> str:
 
 
 class LostJournal:
-    """See the module. The notice is kept in a file of its own: the next journal may be lost as well.
+    """The warning that the journal was lost. It is kept in a file of its own: the next journal may be lost as well.
 
     Attributes:
         notice: "" if there is none.
@@ -41,7 +41,7 @@ class LostJournal:
             f"{units.dated(time.time(), seconds=False)}: {what}. Locks, drains, unfinished operations and the audit "
             "may be lost: lock and drain such nodes again, then run plasmatui engine acknowledge"
         )
-        with contextlib.suppress(OSError):  # on a full disk it stands while this engine runs
+        with contextlib.suppress(OSError):  # on a full disk it is shown while this engine runs
             self._file.write_text(self.notice, encoding="utf-8")
 
     def acknowledge(self) -> str:

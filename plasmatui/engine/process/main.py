@@ -48,7 +48,7 @@ LATER = (
     "plasmatui.engine.boots.line_reader",
     "plasmatui.watch.rules.order",
 )
-"""Modules that are loaded then, besides those of all orders."""
+"""Modules that are loaded then, besides those of all operations."""
 
 
 async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
@@ -99,8 +99,8 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
 
 
 async def load_rest(after: float = SETTLED) -> None:
-    """Load what was left out for a quick start. When plasmatui is updated, running operations then end with the
-    version that began them."""
+    """Load what was skipped for a quick start. When plasmatui is updated, running operations then end with the version
+    that began them."""
     await asyncio.sleep(after)
     for name in LATER:
         await asyncio.to_thread(importlib.import_module, name)

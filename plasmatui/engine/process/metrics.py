@@ -39,14 +39,13 @@ BUCKETS: Final = (1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 240.0, 480.0, 90
 """Histogram buckets in seconds: a boot loader takes one, server firmware takes minutes."""
 
 ORDERS: Final = tuple(str(order.__struct_config__.tag) for order in get_args(Order))
-"""Kinds of operations."""
 
 REMEMBERED: Final = 4096
 """Number of finished operations to remember, so that none is counted twice."""
 
 
 class EngineMetrics:
-    """See the module. Call `text` on the engine's loop to get the response.
+    """Holds the Prometheus registry and its counters. Call `text` on the engine's loop to get the response.
 
     Args:
         status: returns the state of the engine. started: Unix seconds from which on events are counted.
@@ -115,8 +114,8 @@ class EngineMetrics:
                 self._parts.labels(kind, state)
 
     def _begin_profiles(self) -> None:
-        """Do the same for the profiles of the inventory, which may change. Only the stage used in alerts is created,
-        because each stage has fifteen series."""
+        """Create counters with 0 for the profiles of the inventory, which may change. Only the stage used in alerts is
+        created, because each stage has fifteen series."""
         for profile in {node.profile for node in self._store.nodes.values()} - self._profiles:
             self._profiles.add(profile)
             self._begun.labels(profile)

@@ -25,7 +25,7 @@ NOTICE: Final = "metrics"
 
 
 class MetricsPort:
-    """See the module. Call `retarget` after the inventory was read, and `close` at the end."""
+    """Serves the metrics over HTTP. Call `retarget` after the inventory was read, and `close` at the end."""
 
     def __init__(self, store: Store, status: Callable[[], wire.EngineStatus], started: float) -> None:
         self._store = store
@@ -42,7 +42,7 @@ class MetricsPort:
         return self._place if self._server is not None else ""
 
     async def retarget(self, place: str) -> None:
-        """Listen on `HOST:PORT`, or stop listening. A failure only causes a standing notice."""
+        """Listen on `HOST:PORT`, or stop listening. A failure only causes a notice."""
         if place == self._place and (self._server is not None or not place):
             return
         await self._shut()
@@ -69,7 +69,7 @@ class MetricsPort:
         await self._shut()
 
     def _counting(self) -> EngineMetrics:
-        """Keep the counters when the address changes."""
+        """Return the metrics. They keep their counters when the address changes."""
         from plasmatui.engine.process.metrics import EngineMetrics
 
         if self._metrics is None:

@@ -133,7 +133,6 @@ class PreviousEngine:
         self._memory.put(UPTIME, msgspec.msgpack.encode(_uptime()))
 
     def keep(self, node: str, payload: LifecycleChanged) -> None:
-        """Store a node's lifecycle."""
         self._memory.put(LIFECYCLE + node, msgspec.msgpack.encode(payload))
 
     async def take_up(self, runner: Runner, withheld: Withheld, ledger: Ledger, directories: tuple[Path, ...]) -> None:

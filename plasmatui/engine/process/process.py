@@ -40,7 +40,6 @@ OPEN_FILES = 8192
 """Requested limit of open files: one socket per BMC, and some spare."""
 
 LOOKUPS = 32
-"""Name lookups at the same time."""
 
 
 class EngineStartError(Exception):
@@ -59,7 +58,8 @@ class EngineLock:
     """
 
     def __init__(self, path: Path, record: Holder | None = None) -> None:
-        """Raises `EngineRunsError` if another engine holds the lock, `OSError` if the file cannot be created."""
+        """Take the lock. Raises `EngineRunsError` if another engine holds the lock, `OSError` if the file cannot be
+        created."""
         self._path = path
         self._fd = _open_lock(path)
         try:

@@ -20,9 +20,9 @@ KEPT = 100
 
 
 class Standstills:
-    """Compares clocks. CLOCK_BOOTTIME (clock_gettime(2)) goes on while a host is suspended, so a gap between two
-    checks shows that nothing ran. In a paused virtual machine this clock stops too; there the time of day jumps
-    forward later.
+    """Compares clocks. CLOCK_BOOTTIME (clock_gettime(2)) keeps counting while a host is suspended, so a gap between two
+    checks shows that nothing ran. In a paused virtual machine this clock stops too; there the time of day jumps forward
+    later.
 
     Args:
         on_found: called with the length of each suspension in seconds.

@@ -30,7 +30,7 @@ INTERVAL: Final = 1.0
 """Seconds between two reads of the journal."""
 
 RETRY: Final = 10.0
-"""Seconds between two attempts while the server is away."""
+"""Seconds between two attempts while the server is unreachable."""
 
 TIMEOUT: Final = 10.0
 """Seconds for connecting and sending, and again for the server to close the connection."""
@@ -50,7 +50,8 @@ _LEVELS: Final = {Severity.ERROR: 3, Severity.WARNING: 4, Severity.INFO: _INFO}
 
 
 class LogForwarder:
-    """Call `retarget` whenever the inventory was read, let `run` run, and call `close` after it."""
+    """Forwards the journal's audit lines and findings. Call `retarget` whenever the inventory was read, let `run` run,
+    and call `close` after it."""
 
     def __init__(
         self, store: Store, journal: SqliteJournal, memory: Memory, inventory: Callable[[], Inventory]
@@ -165,8 +166,8 @@ async def _deliver(server: LogServer, lines: Sequence[bytes]) -> str:
 
 
 async def _over_tcp(server: LogServer, lines: Sequence[bytes]) -> None:
-    """Syslog has no acknowledgement, and lines written to a connection that has died unnoticed are lost. So each batch
-    has a connection of its own: a server that closes it in order has read everything."""
+    """Send one batch over TCP. Syslog has no acknowledgement, and lines written to a connection that has died unnoticed
+    are lost. So each batch has a connection of its own: a server that closes it in order has read everything."""
     async with asyncio.timeout(TIMEOUT):
         reader, writer = await asyncio.open_connection(server.host, server.port)
     try:

@@ -8,7 +8,7 @@ from typing import Any
 
 
 class Tasks:
-    """See the module."""
+    """Starts background tasks, reports their crashes, and cancels them together."""
 
     def __init__(self) -> None:
         self._running: list[asyncio.Task[None]] = []

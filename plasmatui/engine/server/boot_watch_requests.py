@@ -23,7 +23,6 @@ from plasmatui.model import wire
 from plasmatui.watch.lines.store import Order
 
 MAX_PAGE = 2000
-"""Most lines in one page."""
 
 MAX_BOOTS = 100
 
@@ -39,11 +38,11 @@ class Reloads(Protocol):
     """Reads the inventory again."""
 
     async def reload(self) -> None:
-        """Raises `ProblemError` "inventory" if it is invalid."""
+        """Read the inventory again. Raises `ProblemError` "inventory" if it is invalid."""
 
 
 class WatchRequests:
-    """Answers the requests of boot watch. `enrolling` is a lock, so that two edits of the inventory do not overlap."""
+    """Answers the requests of boot watch. A lock ensures that two edits of the inventory do not overlap."""
 
     def __init__(self, store: Store, hub: WatchHub, journal: Journal, evidence: Collector, control: Reloads) -> None:
         self._journal = journal
@@ -167,7 +166,7 @@ class WatchRequests:
 
 
 def _fill(editor: Editor, name: str, values: dict[str, Any]) -> None:
-    """Give a node of the inventory another card, and the other values."""
+    """Give a node of the inventory another NIC, and the other values."""
     editor.add_card(name, values["mac"], values.get("provisioning_ip", ""))
     if "profile" in values:
         editor.set_field(name, "profile", values["profile"])

@@ -47,7 +47,6 @@ MAX_LINES = 10_000
 """Most lines or records in one answer."""
 
 QUERIES = ("power", "bootdev", "sensors", "sel", "inventory", "bios", "firmware", "refresh")
-"""Queries to BMCs."""
 
 SYSTEM_QUERIES = ("generations",)
 """Queries to systems over SSH."""
@@ -93,7 +92,7 @@ class Systems(Protocol):
     """Queries installers and installed systems."""
 
     async def query(self, node: str, what: str) -> wire.NodeAnswer:
-        """As `Bmcs.query`."""
+        """Return one node's answer, like `Bmcs.query`."""
 
 
 class Control(Protocol):
@@ -110,13 +109,13 @@ class Control(Protocol):
     def mask_new_secrets(self) -> None: ...
 
     def attached(self) -> None:
-        """Process that a client opened another view."""
+        """Update the list of clients, as after one has opened another view."""
 
     async def reload(self) -> None:
         """Read the inventory again. If it is invalid, keep the old one and raise `ProblemError` "inventory"."""
 
     async def refresh(self) -> bool:
-        """As `reload`, if the file has changed. Return whether it had."""
+        """Call `reload` if the file has changed. Return whether it had."""
 
 
 class RequestHandler:
@@ -233,7 +232,7 @@ class RequestHandler:
         raise ProblemError("role", f"{what}: needs the role {needed}, and {session.id.user} is {session.role} here")
 
     def left(self, session: Session) -> None:
-        """Implements `session.Handler`. Operations that have begun go on. The client's consoles and write
+        """Implements `session.Handler`. Operations that have begun continue. The client's consoles and write
         permissions are released."""
         self._consoles.leave_all(session.id.number)
         self._watch_requests.left(session)

@@ -36,8 +36,6 @@ MAX_OF_A_USER = 50
 
 @dataclass(frozen=True)
 class _Guest:
-    """A peer that may connect."""
-
     hello: wire.Hello
     peer: Peer
     standing: Standing
@@ -88,7 +86,7 @@ class Server:
             raise failed[self._own[0].path]
 
     async def renew(self) -> dict[Path, OSError | UnsafeDirectoryError]:
-        """Create missing sockets again. Return why one cannot be created, "" if all exist."""
+        """Create missing sockets again. Return the error of each one that cannot be created."""
         failed: dict[Path, OSError | UnsafeDirectoryError] = {}
         for listener in self._own:
             try:
@@ -98,7 +96,8 @@ class Server:
         return failed
 
     async def share(self, path: Path) -> None:
-        """Also listen for other users. The group of the directory can open the socket; the gate checks their roles.
+        """Also listen for other users. The group of the directory can open the socket; the gatekeeper checks their
+        roles.
 
         Raises:
             UnsafeDirectoryError: see `check_shared`.

@@ -13,12 +13,12 @@ T = TypeVar("T")
 
 
 class Shared(Generic[T]):
-    """See the module.
+    """One cached answer, and the task that computes it.
 
     Args:
         name: name of the task, also used in messages.
         age: seconds that an answer is reused.
-        limit: seconds that a caller waits. The computation then goes on and is not started twice.
+        limit: seconds that a caller waits. The computation then continues and is not started twice.
     """
 
     def __init__(self, name: str, work: Callable[[], Awaitable[T]], age: float, limit: float) -> None:

@@ -127,7 +127,7 @@ def boot_words(boot: BootDevice | None) -> str:
 
 
 def _operation(number: int, record: NodeRecord) -> str:
-    """Describe a node's state in an operation: "done in operation 7: off -> on". Other nodes may go on."""
+    """Describe a node's state in an operation: "done in operation 7: off -> on". Other nodes may continue."""
     if not record.state.ended:
         return f"operation {number} started"
     change = f"{record.before} -> {record.after}" if record.before and record.after else record.after

@@ -29,7 +29,7 @@ _DECODER: Final = msgspec.msgpack.Decoder(SystemHeld)
 
 
 class InstalledSystems:
-    """See the module.
+    """Sets, stores and restores which nodes have an installed system.
 
     Args:
         is_in_doubt: whether a node's address may lead to another machine.

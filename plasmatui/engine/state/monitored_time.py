@@ -1,4 +1,4 @@
-"""Remember when the nodes were monitored, so that a quiet night can be told from one in which nobody looked."""
+"""Remember when the nodes were monitored, so that a quiet night can be told from one without monitoring."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ import msgspec
 from plasmatui.journal.memory import Memory
 
 MONITORED: Final = "monitored-periods"
-"""Journal key."""
 
 TICK: Final = 5.0
 SAVE_INTERVAL: Final = 60.0
@@ -20,7 +19,7 @@ MAX_PERIODS: Final = 100
 
 
 class _Period(msgspec.Struct, array_like=True):
-    """In Unix seconds."""
+    """A period of monitoring, in Unix seconds."""
 
     begin: float
     end: float

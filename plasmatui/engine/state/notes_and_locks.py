@@ -35,7 +35,6 @@ LONGEST = 500
 """Most characters of a note, and of the reason of a lock."""
 
 MOST_NOTES = 20
-"""Most notes of one node."""
 
 _lock = msgspec.msgpack.Decoder(NodeLock | None)
 _notes = msgspec.msgpack.Decoder(tuple[msgspec.Raw, ...])
@@ -95,7 +94,7 @@ class MarkRequests:
         if self._timer is not None:
             self._timer.cancel()
 
-    # --- for orders -----------------------------------------------------------------------------------------------
+    # --- for operations ----------------------------------------------------------------------------------------------
 
     def lock_of(self, node: str) -> NodeLock | None:
         """Return the current lock of a node."""
@@ -242,7 +241,8 @@ class MarkRequests:
             self._audit(session, node, f"take the node from {taken}{''.join(notes)}", "held", "free")
 
     async def _put_shared(self, node: str, lock: NodeLock | None, by: str) -> None:
-        """A lock must not depend on the shared store: it is passed on later. Ending one that others know does."""
+        """Set or remove a lock, here and for the other engines. A lock must not depend on the shared store: it is
+        passed on later. Ending one that others know does."""
         changed = LockChanged(lock, by)
         later = self._is_unshared(node) or (lock is not None and bool(self.coordinator.problem))
         try:
@@ -310,7 +310,6 @@ def lock_words(lock: NodeLock | None) -> str:
 
 
 def locked_words(node: str, lock: NodeLock) -> str:
-    """Describe the lock of a node."""
     clock = units.dated(lock.since, seconds=False)
     until = f" until {units.dated(lock.until, seconds=False)}" if lock.until else ""
     return f"{node} is locked by {lock.who} since {clock}{until}: {lock.reason}"

@@ -65,8 +65,8 @@ def reduce(state: NodeState, event: Event) -> NodeState:
 
 
 def lasting(state: NodeState) -> tuple[object, ...]:
-    """Return the part of a state that the journal stores. It leaves out counts, percentages, retry times and running
-    tries, which change all the time. Equal states stay equal under the same event."""
+    """Return the part of a state that the journal stores. It omits counts, percentages, retry times and running tries,
+    which change all the time. Equal states stay equal under the same event."""
     bmc, console, stage = state.bmc, state.console, state.stage
     return (
         state.power,
@@ -167,7 +167,8 @@ def _different(state: NodeState, **fields: object) -> NodeState:
 
 
 def _lifecycle(state: NodeState, payload: LifecycleChanged) -> NodeState:
-    """A machine that holds a system becomes `deploying` only when its wipe begins."""
+    """Update the lifecycle and its flags. A machine that holds a system becomes `deploying` only when its wipe
+    begins."""
     flags = (*payload.flags, *((LOCKED,) if state.lock is not None else ()))
     keeps_system = state.holds_system and payload.lifecycle is not Lifecycle.DEPLOYING
     holds_system = keeps_system or payload.lifecycle in WITH_SYSTEM
@@ -195,7 +196,7 @@ def _power(state: NodeState, payload: PowerSeen, event: Event) -> NodeState:
 
 
 def _bmc(state: NodeState, payload: BmcChanged, event: Event) -> NodeState:
-    """Update the BMC state. If the BMC does not answer, power is unknown: silence is not "off"."""
+    """Update the BMC state. If the BMC does not answer, the power is unknown, and not "off"."""
     bmc = payload.state
     power = state.power
     if bmc.status in _SILENT and power.value is not Power.UNKNOWN:

@@ -62,10 +62,10 @@ class Store:
     Args:
         on_line: called with each event that has a line or changes stored state, for the journal.
         on_audit: called with each audit line, for the journal.
-        on_heard: the same for lines of other engines' audits.
+        on_heard: called with each audit line of another engine, for the journal.
         on_lifecycle: called with each change of a node's lifecycle, to store it.
-        on_stage: the same for stages of boots.
-        first_event, first_audit: numbers to go on from.
+        on_stage: called with each change of a node's boot stage.
+        first_event, first_audit: numbers to continue from.
     """
 
     def __init__(
@@ -261,7 +261,7 @@ class Store:
         before: str = "",
         after: str = "",
     ) -> None:
-        """Write to the audit log: who ordered what from where, each command sent, and each change."""
+        """Write to the audit log: who requested what from where, each command sent, and each change."""
         line = AuditLine(
             self._next_audit,
             time.time(),
@@ -289,7 +289,7 @@ class Store:
         self._schedule()
 
     def notice(self, key: str, text: str) -> None:
-        """Set the standing notice `key` ("journal", "inventory 3"), or remove it with ""."""
+        """Set the notice `key` ("journal", "inventory 3"), or remove it with ""."""
         text = clean_line(text, own=True)
         if self.notices.get(key, "") == text:
             return

@@ -26,7 +26,7 @@ KINDS: dict[str, type[LockChanged | NotesChanged | LifecycleChanged | StageSeen 
 
 
 class TeamFacts(Listener):
-    """See the module.
+    """Applies the facts that other engines share, and shares this engine's.
 
     Attributes:
         hearing: a fact from another engine is being applied and must not be sent back.

@@ -35,7 +35,8 @@ def load(state: Path) -> float:
 
 
 def save(state: Path, since: float) -> None:
-    """Raises OSError. It then removes the file, since a stale one would claim to be complete."""
+    """Write the quotations to their file. Raises OSError. It then removes the file, since a stale one would claim to be
+    complete."""
     path = state / QUOTATIONS_FILE
     stored = tuple(Quotation(_storable(each.before), _storable(each.text)) for each in private.quotations())
     try:

@@ -36,8 +36,10 @@ ATTEMPT_SECONDS, ATTEMPT_RECORDS = 30.0, 6
 
 
 class TraceKeeper:
-    """Args:
-    log_line: adds a line to a node's log in an operation.
+    """Buffers the exchanges with nodes, BMCs and programs, and saves those of failed steps.
+
+    Args:
+        log_line: adds a line to a node's log in an operation.
 
     Attributes:
         known_since: Unix seconds. Of older records, it is unknown which commands were the user's.

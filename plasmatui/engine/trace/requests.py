@@ -100,7 +100,8 @@ class TraceRequests:
         return reply
 
     def _explain_failures(self, follower: _Follower, body: wire.RequestBody) -> None:
-        """No request is sent for this: another login with a refused password could lock the account."""
+        """Send the exchanges behind the failures that an answer repeats. No request is sent for this: another login
+        with a refused password could lock the account."""
         if not isinstance(body, _ABOUT_BMCS):
             return
         states = self._store.states
