@@ -1,1 +1,1 @@
-"""Orders turned into plans and run: one module per kind of operation, one runner."""
+"""Plans and runs operations: one module per kind of operation, and one runner."""

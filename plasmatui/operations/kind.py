@@ -1,4 +1,4 @@
-"""Declares how an order is run: one coroutine per node, marked with its steps."""
+"""Declares how an operation is run: one coroutine per node, registered with its steps."""
 
 from __future__ import annotations
 
@@ -39,28 +39,29 @@ class Kind:
     Attributes:
         act: runs one node's part, given its `NodeWork` and the order.
         steps: returns the steps for one node, without contacting anything.
-        level: returns the order's confirmation level; None: all orders of this kind have the same.
-        bmc: the order is useless on a node whose BMC does not answer. An order that `powers` always needs a BMC.
+        level: returns the confirmation level; None: all operations of this kind have the same.
+        bmc: the operation is useless on a node whose BMC does not answer. With `powers`, it always needs a BMC.
         powers: switches machines on, so their starts are staggered.
         downloads: nodes fetch a boot image, which counts against the bandwidth limit.
         resumes: a restarted engine continues the operation; otherwise unfinished steps are marked as uncertain.
         look: completes the plan by querying nodes and services. Returns the order with what was found, and each
             node's plan.
-        preflight: checks the finished plans against what they need of the site, such as its boot servers. An order
-            that `downloads` must have one.
+        preflight: checks the finished plans against what they need of the site, such as its boot servers. It is
+            required with `downloads`.
         waves: groups nodes into waves that run one after the other. If a node fails, no further wave starts.
         judge: replaces the guards for the plan of these nodes.
         by_cluster: level 3 is confirmed by typing the cluster's name.
         verb: used in the phrase that confirms level 3 on many nodes.
-        absence: how the order takes nodes out of their raft groups.
-        urgent: it may be an emergency, so it waits neither for a busy node, nor to learn which machine a silent one is.
-        revives: it disturbs a node only to bring it back, so no guard holds it up on a node that is seen to be down.
-        decides: it chooses by itself which of its steps a node needs, so each holds for any reason against it.
+        absence: how the operation takes nodes out of their raft groups.
+        urgent: it may be an emergency, so it waits neither for a busy node, nor to learn which machine an unreachable
+            one is.
+        revives: it disrupts a node only to bring it back, so no guard holds it up on a node that is seen to be down.
+        decides: it chooses by itself which of its steps a node needs, so each step is held for any hazard.
         vacant: it is refused for a node that is in use.
         replaces: the node may be new hardware.
-        prepares: later orders may count on it, so it lends no node that waits for its turn.
+        prepares: later operations may depend on it, so it lends no node that waits for its turn.
         on_system: the plan names the system that the node runs, and holds only for that.
-        leaves: returns how the order leaves a node.
+        leaves: returns how the operation leaves a node.
         canary: the first node of each profile that it changes goes alone; see `rollout.Turns`.
         by_hand: returns whether a person switches a node on, so that it needs no BMC.
         varies: returns the attributes that differ for an order with these options.
@@ -102,7 +103,7 @@ class Kind:
 
 
 KINDS: dict[type, Kind] = {}
-"""How each order is run, once its module is imported: see `operations/kind_registry.py`."""
+"""How each type of operation is run, once its module is imported: see `operations/kind_registry.py`."""
 
 Act = TypeVar("Act", bound=Callable[..., Awaitable[None]])
 Properties = ParamSpec("Properties")

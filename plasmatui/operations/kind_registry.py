@@ -1,4 +1,4 @@
-"""Registry of operation kinds: maps each order to the module that runs it."""
+"""Registry of operation kinds: maps each type of `Order` to the module that runs it."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ def _modules() -> tuple[str, ...]:
 
 
 def kind_for(order: type[Order]) -> Kind:
-    """Return how orders of a type are planned and run. The module that does it is imported when it is first needed.
+    """Return how operations of a type are planned and run. The module that does it is imported when it is first needed.
 
     Raises:
-        LookupError: the order is declared but no module implements it.
+        LookupError: the type is declared but no module implements it.
     """
     if order not in KINDS:
         work = ORDERS[order].work
@@ -37,7 +37,7 @@ def kind_for(order: type[Order]) -> Kind:
 
 
 def kind_of(order: Order) -> Kind:
-    """Return how an order is planned and run."""
+    """Return how an operation is planned and run, given its options."""
     kind = kind_for(type(order))
     return kind if kind.varies is None else dataclasses.replace(kind, **kind.varies(order))
 

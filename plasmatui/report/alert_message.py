@@ -29,11 +29,11 @@ from plasmatui.text import clean_line
 MAX_EVIDENCE: Final = 10
 MAX_STEPS: Final = 3
 MAX_LINE: Final = 900
-"""Bytes. A line of a mail has at most 998 (RFC 5322, section 2.1.1)."""
+"""A line of a mail has at most 998 bytes (RFC 5322, section 2.1.1)."""
 
 
 class Subject(NamedTuple):
-    """What a message is about. `id`: of a finding, or the state of an `operation`."""
+    """What a message is about. `id` is that of a finding, or the state of an `operation`."""
 
     node: str
     id: str

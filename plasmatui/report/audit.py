@@ -1,4 +1,4 @@
-"""Audit log as text lines: who ordered what, the result, and the changes."""
+"""Audit log as text lines: who requested what, the result, and the changes."""
 
 from __future__ import annotations
 

@@ -21,8 +21,8 @@ _OUTCOMES = {"running": "busy", "stopped": "error", "installer-up": "ok", "healt
 
 
 def head(boot: BootTimeline, *, why: bool = True, words: bool = False) -> list[Part]:
-    """Summarise a boot in one line. `why`: add the ids of its findings. `words`: instead of the ids of its stage and
-    outcome, which commands print because options and JSON use them."""
+    """Summarise a boot in one line. With `why`, add the ids of its findings. With `words`, use words instead of the ids
+    of its stage and outcome, which commands print because options and JSON use them."""
     when = f", started {units.moment(boot.begin)}" if boot.begin is not None else ""
     stage = boot.reached.words if words and boot.reached is not None else boot.reached
     reached = (

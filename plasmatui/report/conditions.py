@@ -26,7 +26,7 @@ from plasmatui.report.operation import is_queued, order_words
 
 
 class Condition(StrEnum):
-    """From the most urgent to the calmest."""
+    """A node's condition in one word, from the most urgent to the calmest."""
 
     DOWN = "down"
     FAILED = "failed"
@@ -83,7 +83,7 @@ _LOOKS: Final = {
     Condition.OFF: _Look("○", "o", "role-down", "it is powered off"),
     Condition.UNKNOWN: _Look("?", "?", "role-unknown", "its power state is unknown"),
 }
-"""No two signs are equal, so that the grid can be read without colours."""
+"""How each condition is shown. No two signs are equal, so that the grid can be read without colours."""
 BROKEN: Final = frozenset((Condition.DOWN, Condition.FAILED))
 IMPAIRED: Final = frozenset((Condition.NEEDS_PART, Condition.UNWATCHED))
 """Errors that do not keep a node from its work."""
@@ -131,7 +131,7 @@ class Work(msgspec.Struct, frozen=True):
 
     Attributes:
         number, held, begin: fields of the operation.
-        order: the order in a few words. installs, boots: its kind.
+        order: the operation in a few words. installs, boots: its kind.
         times: while the node runs, what its phases have taken on the operation's nodes.
     """
 
@@ -158,7 +158,7 @@ def works(operations: Mapping[int, OperationRecord]) -> dict[str, Work]:
 def work_of(
     parts: Sequence[tuple[OperationRecord, NodeRecord]], times: Mapping[int, Mapping[Phase, float]]
 ) -> Work | None:
-    """Return the work of a node with these parts in operations, oldest first. An operation that works on it comes
+    """Return the activity of a node with these parts in operations, oldest first. An operation that works on it comes
     before those that wait for it. `times`: those of each running operation."""
     if not parts:
         return None
@@ -195,7 +195,7 @@ def condition_of(state: NodeState, work: Work | None) -> Condition:
     if moving is not None:
         return moving
     if work is not None and state.health is not Health.OK and (work.installs or state.power.value is Power.ON):
-        return Condition.FAILED  # its last operation failed, and nothing shows that it is well again
+        return Condition.FAILED  # its last operation failed, and nothing shows that it is healthy again
     if state.lifecycle is Lifecycle.DRAINED or "cordoned" in state.flags or any(each.cordoned for each in workloads):
         return Condition.DRAINED
     if state.health is Health.FAILED:

@@ -35,7 +35,8 @@ def finding_behind(state: NodeState, row: NodeRecord, end: float, *, has_rolled_
 
 
 def finding_behind_failure(state: NodeState, failure: FailedOperation) -> Finding | None:
-    """As `finding_behind`, for an operation that has ended. None for a node on which it has not failed."""
+    """Return the node's finding that explains why an ended operation has failed on it; see `finding_behind`. None for a
+    node on which it has not failed."""
     row = failure.row_of(state.name)
     if row is None:
         return None

@@ -48,7 +48,7 @@ class FaultText:
 
 
 def fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> FaultText:
-    """`faults`: those of one finding. With `now`, an old reading begins with its age."""
+    """Return the text for the `faults` of one finding. With `now`, an old reading begins with its age."""
     finding = faults[0].finding
     fact = fault_words(state, faults)
     if serials := serials_of(faults):
@@ -67,14 +67,15 @@ def fault_text(state: NodeState, faults: Sequence[Fault], now: float = 0.0) -> F
 
 
 def _is_read_by_monitoring(state: NodeState, finding: Finding) -> bool:
-    """Other faults are concluded from log lines, and need their cause."""
+    """Whether monitoring reads this fault directly. Other faults are concluded from log lines, and need their cause."""
     if finding.is_polled or finding.id in (state.bmc.finding, state.console.finding):
         return True
     return bool(finding.id in ACTIONS or finding.subjects or machine_word(finding.id))
 
 
 def _without_serial(fault: Fault, shown: str) -> Fault:
-    """The model stays, because a person needs it to order a spare."""
+    """Return a fault whose evidence omits the serial number that is already shown. The model stays, because a person
+    needs it to order a spare."""
     part = fault.part
     if part is None or not shown or part.serial != shown or not part.detail:
         return fault
@@ -89,7 +90,7 @@ def fix_of(finding: Finding) -> str:
 
 
 def _evidence(state: NodeState, fault: Fault, now: float, *, is_alone: bool) -> tuple[str, ...]:
-    """`is_alone`: the fact names this fault's part, and no other."""
+    """Return the evidence of one fault. `is_alone` means that the fact names this fault's part, and no other."""
     part = fault.part
     if fault.finding.id == POWER_LOST:
         return _why_off(state.why_off)
@@ -144,7 +145,8 @@ def first_lines(evidence: Sequence[str]) -> tuple[str, ...]:
 
 
 def with_evidence(fact: str, evidence: Sequence[str]) -> str:
-    """Return both as one sentence. Backticks are replaced, so that a machine's text cannot pose as our command."""
+    """Return a fact and its evidence as one sentence. Backticks are replaced, so that a machine's text cannot pose as
+    our command."""
     if not evidence:
         return fact
     quoted = "; ".join(line.removesuffix(".") for line in first_lines(evidence)).replace("`", "'")

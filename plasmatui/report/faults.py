@@ -44,7 +44,7 @@ _OF_DEFECTS: Final = {
     Defect.NO_INPUT_POWER: "has no input power",
     Defect.DISK_GONE: "disk gone",
 }
-"""That of a login stands alone. The others follow the name of their part."""
+"""The words for each defect. Those for a login stand alone. The others follow the name of their part."""
 _OF_ARRAYS: Final = {
     ArrayState.SUSPENDED: "suspended",
     ArrayState.STOPPED: "stopped",
@@ -63,7 +63,7 @@ _SPELLED: Final = {
     word.lower(): word for word in ("BMC", "DHCP", "HTTP", "iPXE", "MAC", "NIC", "NixOS", "SOL", "SSH", "TFTP", "TLS")
 }
 _LONGEST_NAME: Final = 11
-"""Of a part on the narrowest tile. Redfish has names such as "Physical Disk 0:1:3"."""
+"""The longest name of a part that fits on the narrowest tile. Redfish has names such as "Physical Disk 0:1:3"."""
 
 
 def words_of(finding: str) -> str:
@@ -85,7 +85,7 @@ def faults_to_show(state: NodeState) -> list[Fault]:
         faults.remove(stopped)
         faults.insert(0, replace(stopped, verdict=judgement.verdict))
     if judgement.verdict is not Verdict.DOWN and state.finding("service-silent"):
-        # A silent voter is the cause of a lost majority, and must not look like the one that still runs.
+        # An unreachable voter is the cause of a lost majority, and must not look like the one that still runs.
         faults.sort(key=lambda fault: fault.finding.id == "quorum-lost")
     return _without_units_of_services(state, faults)
 
@@ -105,7 +105,8 @@ def _effects(state: NodeState, *, is_down: bool, has_stopped: bool) -> set[str]:
 
 
 def _without_units_of_services(state: NodeState, faults: list[Fault]) -> list[Fault]:
-    """A service that is down and its failed unit are one fault, even if the unit was noticed first."""
+    """Return the faults without the failed units of services that are down. A service that is down and its failed unit
+    are one fault, even if the unit was noticed first."""
     if not any(each.finding.id in _OF_SERVICES and each.verdict is Verdict.FAILED for each in faults):
         return faults
     names = state.units_down.of_services
@@ -260,7 +261,7 @@ def _title(part: Part) -> str:
 
 
 def explanation(glyph: Glyphs, finding: Finding, now: float, *, whole: bool = False) -> list[TextLine]:
-    """Return what stands below a headline: what was read, what that means, and what to do."""
+    """Return the lines below a headline: what was read, what that means, and what to do."""
     cause = text_line((f"   {finding.cause}", ""), hang=3)
     return [*_readings(glyph, finding, now, whole=whole), cause, *_advice(finding, whole=whole)]
 

@@ -95,5 +95,5 @@ def finding_lines(glyph: Glyphs, finding: Finding, *, whole: bool = False) -> li
 
 
 def page_line(finding: str) -> TextLine:
-    """Return the page that explains a finding."""
+    """Return the line with the command that explains a finding."""
     return text_line((f"   plasmatui explain {finding}", "role-muted"))

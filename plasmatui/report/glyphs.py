@@ -92,7 +92,7 @@ PLAIN = Glyphs(ascii_only=True)
 """Glyphs for the output of commands, which must be easy to search and paste."""
 
 POWER = {Power.ON: ("on", "ok"), Power.OFF: ("off", "down"), Power.UNKNOWN: ("unknown", "unknown")}
-"""Power -> glyph, colour role."""
+"""The glyph and the colour role of each power state."""
 
 BMC = {
     BmcStatus.NONE: ("none", "muted"),

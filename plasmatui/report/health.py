@@ -57,7 +57,7 @@ def service_label(word: str) -> str:
 
 
 def look(health: Health, word: str) -> tuple[str, str]:
-    """Return glyph and colour of a word."""
+    """Return the glyph and the colour role for a node's health and the word that describes it."""
     if word in ("off", "drained", "stopped"):
         return glyphs.POWER[Power.OFF]
     if word == "busy":

@@ -10,7 +10,7 @@ from plasmatui.model.pxe import ImageVersion
 
 
 class VersionWords(NamedTuple):
-    """A version in words. `nodes`: those that booted it last, "" for none."""
+    """The table cells of an image's version. `nodes` are those that booted it last, "" for none."""
 
     active: str
     size: str

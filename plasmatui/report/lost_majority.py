@@ -31,7 +31,7 @@ def site_problems(
     notices: Iterable[str],
     now: float,
 ) -> list[Problem]:
-    """Return `problems`, with a lost majority in place of its causes and effects."""
+    """Return the result of `problems`, with a lost majority in place of its causes and effects."""
     majority = lost_majority(states, groups)
     if majority is None:
         return problems(states, groups, running, failed, notices, now)

@@ -51,7 +51,7 @@ def _reworded(step: ByHand, reword: Callable[[str], str]) -> ByHand:
 
 
 def _evidence_of_all(steps: Sequence[ByHand]) -> tuple[str, ...]:
-    """A line that only some of the nodes have begins with their names."""
+    """Return the evidence of all these steps. A line that only some of the nodes have begins with their names."""
     lines = dict.fromkeys((step.nodes[0], line) for step in steps for line in step.basis.evidence)
     groups = group_messages(lines)
     return tuple(each.text if len(each.nodes) == len(steps) else f"{fold(each.nodes)}: {each.text}" for each in groups)

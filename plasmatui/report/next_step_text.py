@@ -30,7 +30,7 @@ def step_text(step: NextStep) -> str:
 
 
 def step_json(step: NextStep | None, complete: Callable[[str], str] = str) -> dict[str, Any] | None:
-    """`complete` adds the global options in use to the commands in a text."""
+    """Return a step in its form for JSON. `complete` adds the global options in use to the commands in a text."""
     if step is None:
         return None
     text = complete(step_text(step))

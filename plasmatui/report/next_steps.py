@@ -1,4 +1,4 @@
-"""Derives the next step: a node's diagnosis has a treatment, unless that was tried, or something speaks against it.
+"""Derives the next step: a node's diagnosis has a treatment, unless that was tried, or something blocks it.
 
 No step wipes a system, and none disrupts a node that serves in order to help another.
 """
@@ -73,7 +73,7 @@ NEXT_READING: Final = 45.0
 """Seconds after a repair or a boot within which monitoring has read the node again."""
 
 PLANNING: Final = 30.0
-"""Seconds within which the guards have answered, also if they must wait for a silent cluster."""
+"""Seconds within which the guards have answered, even if they must wait for an unresponsive cluster."""
 
 _CHECK_FIRST: Final = "Check that it is safe to continue."
 _VERDICTS: Final = tuple(Verdict)
@@ -82,7 +82,7 @@ _REPAIRS: Final = frozenset(each.command for each in TREATMENTS.values() if each
 
 @dataclass(frozen=True)
 class Situation:
-    """All that the next step depends on.
+    """Derives next steps, and holds all that they depend on.
 
     Attributes:
         running: the operations that have not ended, by number.
@@ -154,7 +154,8 @@ class Situation:
         return step if step is not None or state.operation else self._for_faults(state, faults)
 
     def _for_finding(self, state: NodeState, id_: str) -> NextStep | None:
-        """A part and a warning have a step of their own. Any other fault may be the effect of the node's diagnosis."""
+        """Return the step for one finding of a node. A part and a warning have a step of their own. Any other fault may
+        be the effect of the node's diagnosis."""
         faults = [each for each in judge(state).faults if each.finding.id == id_]
         if not faults:
             return None
@@ -187,7 +188,8 @@ class Situation:
         return treatment_of(state, cause, behind, is_rented=self._is_rented(state.name))
 
     def _against_undrain(self, state: NodeState) -> FailedOperation | None:
-        """A later failure does not hide the one that has left the node out of service."""
+        """Return the failed operation that blocks an undrain, or None. A later failure does not hide the one that has
+        left the node out of service."""
         own = (each for each in reversed(self.failed) if each.row_of(state.name) is not None)
         return next((each for each in own if not allows_undrain(state, each)), None)
 
@@ -273,7 +275,7 @@ class Situation:
         then = _repair_afterwards(step)
         if not isinstance(step, ByHand) or then is None:
             return step
-        # A retry may take thousands of other nodes. Their own steps, and its plan, say what speaks against those.
+        # A retry may take thousands of other nodes. Their own steps, and its plan, say what blocks those.
         own = replace(then, nodes=step.nodes)
         for node in self._known(own):
             if (check := self._check_of(node, then)) is not None and check.override:
@@ -300,7 +302,7 @@ class Situation:
         return self._with_hazards(_doubted(retry, doubt, recipe_after(failure), ready or nodes), retry)
 
     def _if_accepted(self, step: Run) -> NextStep:
-        """Return a command only if the planner accepts it for all its nodes, and nothing speaks against it."""
+        """Return a command only if the planner accepts it for all its nodes, and no hazard blocks it."""
         nodes = self._known(step)
         for node in nodes:
             if (lock := self.states[node].lock) is not None:
@@ -330,12 +332,13 @@ class Situation:
         return _warning_of(replace(doubted, basis=basis_of(nodes[0], failure)), hazards)
 
     def _with_hazards(self, step: ByHand, command: Run) -> ByHand:
-        """The step of a failed `--run` command says already that it has failed, and that of a node that is off why."""
+        """Add the hazards of a command to a step. The step of a failed `--run` command says already that it has failed,
+        and that of a node that is off says why."""
         explained = step.recipe if step.recipe in (AFTER_COMMAND, DOWN) else None
         return _warning_of(step, [each for each in self._hazards(command) if each.recipe != explained])
 
     def _hazards(self, command: Run) -> list[Hazard]:
-        """Without a word of the planner, a command may do anything."""
+        """Return the hazards of a command. Without an answer from the planner, it may have any effect."""
         found: list[Hazard] = []
         for node in self._known(command):
             check = self._check_of(node, command) or PlanCheck(command.without_nodes)
@@ -483,7 +486,8 @@ def _doubted(command: Run, doubt: str, recipe: Recipe, nodes: tuple[str, ...]) -
 
 
 def _warning_of(step: ByHand, hazards: Sequence[Hazard]) -> ByHand:
-    """A plan does not warn that a node was taken out of service, so that hazard becomes a note."""
+    """Add hazards to a step. A plan does not warn that a node was taken out of service, so that hazard becomes a
+    note."""
     notes = (each.text for each in hazards if each.kind is HazardKind.TAKEN_OUT)
     in_plan = (each.text for each in hazards if each.kind is not HazardKind.TAKEN_OUT)
     return replace(step, notes=(*step.notes, *notes), hazards=(*step.hazards, *in_plan))
@@ -497,8 +501,9 @@ def _with_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
 
 
 def _effort(step: NextStep) -> int:
-    """A voter that is already coming back is waited for only if no other needs a command. Of the work by hand, a voter
-    that is only off comes before one that hangs, and that before a dead one."""
+    """Return the sort key of a step for a missing voter. A voter that is already coming back is waited for only if no
+    other needs a command. Of the work by hand, a voter that is only off comes before one that hangs, and that before a
+    dead one."""
     if isinstance(step, Run):
         return 0 if step.order == POWER_ON else 1
     if isinstance(step, Wait):

@@ -14,7 +14,7 @@ from plasmatui.report.overdue import slow
 from plasmatui.report.systems import load_of, nixpkgs_date, revision_of, role_of
 
 HEADER = ("NODE", "POWER", "STATE", "TIME", "SYSTEM", "GEN", "ROLE", "LOAD", "FINDINGS", "DETAIL")
-"""Columns of `plasmatui nodes`. The table of the Nodes view has the same; the longest text stands last here."""
+"""Columns of `plasmatui nodes`. The table of the Nodes view has the same; the longest text comes last here."""
 
 
 def row(node: Node, state: NodeState, now: float, work: Work | None, groups: Iterable[GroupState]) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""The most important fact about a node in words, for its card and its row."""
+"""The most important fact about a node in words, for its tile and its row."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _DOING = {
     Phase.UNDRAIN: "undraining",
     Phase.GO_BACK: "rolling back",
 }
-"""Phases in words that fit a card. During the others it names the order."""
+"""Phases in words that fit a tile. During the other phases, the tile names the operation."""
 
 _STAGES = tuple(Stage)
 _BOOTS = (
@@ -97,9 +97,12 @@ def health_cell(state: NodeState, glyph: Glyphs) -> Cell:
 
 
 class Standing(msgspec.Struct, frozen=True):
-    """Attributes:
-    word: the condition more exactly. style: of the word.
-    time: its age or duration, with the time left. spent: the duration alone. progress: from 0 to 1, None if not known.
+    """The status that a node's tile and row show.
+
+    Attributes:
+        word: the condition more exactly. style: of the word.
+        time: its age or duration, with the time left. spent: the duration alone.
+        progress: from 0 to 1, None if not known.
     """
 
     condition: Condition
@@ -112,7 +115,7 @@ class Standing(msgspec.Struct, frozen=True):
 
 
 def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = None) -> Standing:
-    """`now`: Unix seconds, 0 for no times."""
+    """Return the status that a node's tile and row show. `now` is in Unix seconds; times are left out if it is 0."""
     condition = condition_of(state, work)
     if condition in MOVING:
         return _running(condition, state, now, work)
@@ -151,7 +154,8 @@ def silenced_words(state: NodeState) -> str:
 
 
 def _running(condition: Condition, state: NodeState, now: float, work: Work | None) -> Standing:
-    """Time and progress are those of the node's whole part in an operation, else those of the boot."""
+    """Return the status of a node that boots, or on which an operation runs. Time and progress are those of the node's
+    whole part in an operation, else those of the boot."""
     work = None if work is None or work.node.state.ended else work
     stage = state.stage if state.stage is not None and state.stage.outcome == "running" else None
     step = running_step(work.node) if work is not None else None
@@ -190,7 +194,7 @@ def _times(stage: StageState | None, now: float, work: Work | None) -> tuple[flo
 
 
 def _passed(stage: StageState) -> float | None:
-    """Return the share of a boot's stages that lie before this one, and of its transfer."""
+    """Return the share of a boot's stages that come before this one, and of its transfer."""
     for stages in _BOOTS:
         if stage.stage in stages:
             return (stages.index(stage.stage) + min(99.0, stage.percent or 0.0) / 100) / len(stages)
@@ -217,7 +221,7 @@ def last_event(state: NodeState) -> str:
 
 
 def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *, failed: bool) -> Standing:
-    """Return the standing of a node without findings or running work. Only unusual values are coloured. `failed`: its
+    """Return the status of a node without findings or running work. Only unusual values are coloured. `failed`: its
     last operation has failed."""
     kind = state.last_event_kind
     repeats = kind in _REPEATED or (kind == "power" and not state.power.by)

@@ -59,7 +59,7 @@ def counts(record: OperationRecord) -> Counts:
 
 
 def node_set(record: OperationRecord) -> str:
-    """Return the nodes of an operation as a node set, also of a summary."""
+    """Return the nodes of an operation as a node set, even if the record is only a summary."""
     return record.tally.nodes if record.tally else fold([node.node for node in record.nodes])
 
 
@@ -96,7 +96,7 @@ def watches_boot(step: StepRecord) -> bool:
 
 def foremost(record: OperationRecord) -> NodeRecord | None:
     """Return the node whose step is shown for the operation: one that works, else one that waits for its turn, else one
-    that has not begun."""
+    that has not started."""
     running = [node for node in record.nodes if node.state is OperationState.RUNNING]
     working = [node for node in running if not is_queued(node)]
     return next(iter(working or running or [node for node in record.nodes if not node.state.ended]), None)

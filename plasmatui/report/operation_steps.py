@@ -52,7 +52,8 @@ def has_gone_off(node: str, failure: FailedOperation) -> bool:
 
 
 def while_running(record: OperationRecord) -> NextStep:
-    """A hold is a person's decision, also if the engine has made it for them."""
+    """Return the step for an operation that has not ended. A hold is a person's decision, even if the engine has made
+    it for them."""
     number = str(record.number)
     asking = next(filter(asks, record.nodes), None)
     if asking is not None:
@@ -101,7 +102,7 @@ def basis_of(node: str, failure: FailedOperation) -> Basis:
 
 
 def recipe_after(failure: FailedOperation) -> Recipe:
-    """Return the section of the manual that says how to go on after this failure."""
+    """Return the section of the manual that says how to continue after this failure."""
     return FAILED_INSTALLATION if failure.traits.installs else AFTER_FAILURE
 
 
@@ -152,7 +153,8 @@ def _before_repeating(state: NodeState, failure: FailedOperation, recipe: Recipe
 
 
 def after_way_back(node: str, failure: FailedOperation) -> ByHand:
-    """An operation that has turned back has not stopped halfway. A retry would activate what it has rejected."""
+    """Return the step after a rollback. Such an operation has not stopped halfway, and a retry would activate what it
+    has rejected."""
     if node in failure.went_back:
         if has_gone_off(node, failure):
             return _after(node, failure, "Check its power before the next update.", FAILED_UPDATE)
@@ -165,7 +167,8 @@ def _not_reached(failure: FailedOperation) -> tuple[str, ...]:
 
 
 def _after_achieved(node: str, failure: FailedOperation) -> ByHand:
-    """Nothing is half done on this node. What has failed its checks once may well do so after each boot."""
+    """Return the step for a node that failed only after its reboot or command had finished. Nothing is half done on
+    this node. What has failed its checks once may well do so after each boot."""
     done, again = ("command", "run the command") if failure.runs_command else ("reboot", "reboot it")
     notes = (f"{node} failed only after its {done} had finished.", *_not_reached(failure))
     step = _after(node, failure, f"Retry only if you want to {again} again.", AFTER_FAILURE, *notes)
@@ -173,7 +176,7 @@ def _after_achieved(node: str, failure: FailedOperation) -> ByHand:
 
 
 def _after_command(node: str, failure: FailedOperation) -> ByHand:
-    """Only a person decides that a command runs a second time."""
+    """Return the step after a failed `--run` command. Only a person decides that a command runs a second time."""
     if error_on(node, failure) == RUN_LEFT_PROCESSES:
         what = "A reboot will kill these processes, so check that they are idle."
         reboot = Run("reboot", (node,), ("--override", HazardKind.BUSY.value))

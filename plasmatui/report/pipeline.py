@@ -28,11 +28,11 @@ _TIME: Final = 8
 _NOTE: Final = 24
 """Fewest cells that are worth a note beside the phases."""
 _NOTICED: Final = 5.0
-"""Seconds below which no phase is called slow."""
+"""Seconds by which a node must exceed the median of a phase before it is named as the slowest."""
 
 
 class Row(msgspec.Struct, frozen=True):
-    """Nodes that share a line. `group` names what makes nodes alike, also if the row has only one of them."""
+    """Nodes that share a line. `group` names what makes nodes alike, even if the row has only one of them."""
 
     nodes: tuple[NodeRecord, ...]
     group: str

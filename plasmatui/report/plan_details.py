@@ -1,5 +1,5 @@
-"""The details of a plan in labelled rows: what will happen, how long it takes, and to which machines. `brief` makes its
-few lines from the same parts."""
+"""The details of a plan in labelled rows: what will happen, how long it takes, and to which machines. `plan_summary`
+makes its few lines from the same parts."""
 
 from __future__ import annotations
 
@@ -45,7 +45,8 @@ Now = Callable[[str], list[Part]]
 
 
 def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[TextLine]:
-    """What will happen comes before what is only good to know. Nodes for which a line is the same share it."""
+    """Return the labelled rows on which a person decides about a plan. What will happen comes before what is only good
+    to know. Nodes for which a line is the same share it."""
     taking = [node for node in plan.nodes if not node.skipped]
     alone, count = len(plan.nodes) == 1, len(taking)
     summaries = [(node.node, node.summary) for node in taking if node.summary is not None]
@@ -157,7 +158,7 @@ def labelled(sections: dict[str, list[Row]]) -> list[TextLine]:
 
 
 def target_lines(names: Sequence[str], now: Now) -> list[TextLine]:
-    """Return the nodes of an order that has no plan yet."""
+    """Return the nodes of an operation that has no plan yet."""
     return labelled({"Nodes" if names[1:] else "Node": _nodes(names, now)})
 
 
@@ -208,7 +209,8 @@ def _sentences(texts: Texts, style: str, everybody: int, *, whole: bool) -> list
 
 
 def danger_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
-    """Return what the order says about the data, and the steps that destroy data on disks that the plan cannot name."""
+    """Return what the operation says about the data, and the steps that destroy data on disks that the plan cannot
+    name."""
     steps = ((node.node, step) for node in taking if not node.disks for step in node.steps if step.destroys)
     rows = by_kind(
         [(name, f"{step.text}. This destroys data.") for name, step in steps], "bold role-error", len(taking)
@@ -222,7 +224,8 @@ def reboot_rows(glyph: Glyphs, taking: list[NodePlan], *, whole: bool) -> list[R
 
 
 def _reboots(glyph: Glyphs, known: Consequences) -> str:
-    """That a node does not reboot is worth a sentence only if it gets another system."""
+    """Return the end of a sentence on whether a node reboots. That a node does not reboot is worth a sentence only if
+    it gets another system."""
     if known.unchanged:
         return "has nothing to change."
     parts = ", ".join(change_words(glyph, change) for change in known.boot_changes)
@@ -316,7 +319,7 @@ def _unnamed_first(found: dict[str, dict[str, None]], everybody: int) -> list[tu
 
 
 def each_once(texts: Iterable[tuple[str, str]], style: str, everybody: int | None) -> list[Row]:
-    """Return each text once, with the nodes that it is about unless these are so many as `everybody`."""
+    """Return each text once, with the nodes that it is about unless their number is `everybody`."""
     return [
         [("" if len(names) == everybody else f"{fold(names)}  ", "bold"), (text, style)]
         for text, names in _nodes_of(texts).items()
@@ -341,8 +344,8 @@ def _who(names: Collection[str], everybody: int | None) -> Part:
 def by_kind(
     texts: Texts, style: str, everybody: int | None, who: Callable[[Collection[str], int | None], Part] = _who
 ) -> list[Row]:
-    """As `each_once`, but of many texts that differ only in names and numbers, return the first. A rare one is never
-    left out."""
+    """Return each text once, as `each_once` does, but only the first of many that differ only in names and numbers. A
+    rare one is never left out."""
     kinds: dict[str, Texts] = {}
     for group in group_messages(texts):
         kinds.setdefault(_PARTICULAR.sub("", group.pattern), []).extend(group.messages)
@@ -413,8 +416,8 @@ def _many_disks(taking: list[NodePlan]) -> Row:
 
 
 def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
-    """It is safe only if no node would be refused. The refusal of the whole plan stands in the place of the
-    question."""
+    """Return the rows about quorum. It is safe only if no node would be refused. The refusal of the whole plan takes
+    the place of the question."""
     rows: list[Row] = [[(note, "")] for note in plan.judged]
     if plan.refused or plan.verdict.refused:
         return [*refused_rows(glyph, plan), *rows]
@@ -431,7 +434,7 @@ def safe(glyph: Glyphs) -> Part:
 
 
 def left_out_rows(plan: Plan, *, whole: bool) -> list[Row]:
-    """Return why nodes are left out. Many similar reasons are only counted, unless the `whole` list is wanted."""
+    """Return why nodes are skipped. Many similar reasons are only counted, unless the `whole` list is wanted."""
     reasons = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
     return each_once(reasons, "role-warning", None) if whole else by_kind(reasons, "role-warning", None)
 

@@ -1,4 +1,4 @@
-"""The steps of a plan as text lines, with every command. `decision` has what they add up to."""
+"""The steps of a plan as text lines, with every command. `plan_details` has what they add up to."""
 
 from __future__ import annotations
 

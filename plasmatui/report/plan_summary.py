@@ -1,5 +1,5 @@
-"""A plan in a few lines: one sentence, and then only what is unusual. Dialogs and `--plan` begin with these lines.
-What destroys data is always among them. `decision` words each fact, for these lines and for the details."""
+"""A plan in a few lines: one sentence, and then only what is unusual. Dialogs and `--plan` begin with these lines. What
+destroys data is always among them. `plan_details` words each fact, for these lines and for the details."""
 
 from __future__ import annotations
 
@@ -50,8 +50,8 @@ def brief_lines(
     node_notes: bool = True,
     whole: bool = False,
 ) -> list[TextLine]:
-    """Return the lines. Their number does not grow with that of the nodes, unless `every_disk` is named, or
-    `every_reason` for which a node is left out. Without `node_notes`, the caller offers these elsewhere.
+    """Return the summary of a plan. The number of its lines does not grow with that of the nodes, unless `every_disk`
+    is named, or `every_reason` for which a node is skipped. Without `node_notes`, the caller offers these elsewhere.
     `whole`: the other lines leave out no node and no part of a sentence."""
     taking = [node for node in plan.nodes if not node.skipped]
     flake = flake_of(plan.order)
@@ -156,7 +156,8 @@ def _effects(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, whole: bool) 
 
 
 def _rebooted_if_needed(node: NodePlan) -> NodePlan:
-    """The plan of `recover` lists all its repairs, but the operation stops at the first that helps."""
+    """Return a node's plan with its reboot as uncertain. The plan of `recover` lists all its repairs, but the operation
+    stops at the first that helps."""
     if node.consequences.reboots is not Reboot.YES:
         return node
     return replace(node, consequences=replace(node.consequences, reboots=Reboot.UNKNOWN))

@@ -75,7 +75,7 @@ class Problem(msgspec.Struct, frozen=True):
     """One entry of the list.
 
     Attributes:
-        key: tells it from all others, for as long as it lasts.
+        key: distinguishes it from all others, for as long as it lasts.
         subject, state: what it is about and what is wrong, in a few words: "node07" and "kernel missing".
         finding: its severity, cause, remedy and evidence.
         operation: the number of the operation that it is about, 0 for none.
@@ -128,7 +128,7 @@ def problems(
     notices: Iterable[str],
     now: float,
 ) -> list[Problem]:
-    """Return the list, the most severe first."""
+    """Return all problems, the most severe first."""
     of_nodes = _of_nodes(states.values())
     found = [
         *(problem for each in reversed(failed) for problem in _of_failed(each, states)),
@@ -144,7 +144,8 @@ def problems(
 
 
 def urgency(finding: Finding, verdict: Verdict) -> tuple[bool, int, int]:
-    """A cluster without quorum comes before the machines that are down, and these before all other errors."""
+    """Return the sort key of a problem. A cluster without quorum comes before the machines that are down, and these
+    before all other errors."""
     return finding.id != "quorum-lost", -glyphs.rank(finding.severity), tuple(Verdict).index(verdict)
 
 
@@ -197,7 +198,8 @@ def _of_findings(
     units_down: UnitsDown,
     signs: LifeSigns,
 ) -> tuple[Problem, ...]:
-    """The screen makes the list again after each change. To judge 1000 silent nodes each time would delay keys."""
+    """Return the problems of a node from a cache. The screen makes the list again after each change, and judging 1000
+    unreachable nodes each time would delay keys."""
     bmc, console = links
     state = NodeState(
         name,
@@ -214,7 +216,8 @@ def _of_findings(
 
 
 def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
-    """Equal findings on several nodes are one problem, with the evidence of all of them."""
+    """Return the problems of these nodes. Equal findings on several nodes are one problem, with the evidence of all of
+    them."""
     kinds: dict[tuple[object, ...], dict[str, Problem]] = {}
     for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
         links = (state.bmc.finding, state.console.finding)
@@ -278,7 +281,7 @@ def finding_of(rows: Sequence[NodeRecord], number: int, since: float, states: Ma
 
 
 def _end_of(row: NodeRecord, otherwise: float) -> float:
-    """The rows of a `FailedOperation` have no steps."""
+    """Return when a node's last step ended, or `otherwise`. The rows of a `FailedOperation` have no steps."""
     return max((step.end for step in row.steps), default=otherwise)
 
 
@@ -337,7 +340,8 @@ def _of_running(record: OperationRecord, states: Mapping[str, NodeState], now: f
 
 
 def _fails_its_check(row: NodeRecord, state: NodeState, now: float) -> bool:
-    """Health checks keep quiet about a node that an operation has disturbed, however long it stays unwell."""
+    """Whether an operation's health check of an unhealthy node is taking long. Monitoring keeps quiet about a node that
+    an operation has disrupted, however long it stays unhealthy."""
     step = running_step(row) if state.health is not Health.OK else None
     return step is not None and step.phase is Phase.CHECK and bool(gives_up(step, now))
 

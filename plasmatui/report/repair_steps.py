@@ -78,7 +78,8 @@ def _login_repair(state: NodeState) -> str:
 
 
 def _has_no_unit_to_start(state: NodeState) -> bool:
-    """systemd itself restarts a unit in a crash loop, so `recover` would skip its node."""
+    """Whether `recover` would find no unit to start. systemd itself restarts a unit in a crash loop, so `recover` would
+    skip its node."""
     has_logged_in = state.facts.system is not None
     parts = (fault.part for fault in judge(state).faults if fault.part is not None)
     has_exited = any(part.ending for part in parts)

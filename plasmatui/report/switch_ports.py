@@ -64,7 +64,8 @@ def _switch_name(port: SwitchPort) -> str:
 
 
 def _port_name(port: SwitchPort) -> str:
-    """Some switches identify a port by its MAC address or its SNMP index, and have its name in the description."""
+    """Return the name by which a person finds a port. Some switches identify a port by its MAC address or its SNMP
+    index, and have its name in the description."""
     if port.description and _MAC.fullmatch(port.port):
         return _quoted(port.description)
     if port.description not in ("", port.port) and port.port.isdecimal():
@@ -73,7 +74,8 @@ def _port_name(port: SwitchPort) -> str:
 
 
 def _quoted(text: str) -> str:
-    """A neighbour's text must not read as a sentence or a command of ours."""
+    """Return a text in quotes unless it is a plain name. A neighbour's text must not read as a sentence or a command of
+    ours."""
     if re.fullmatch(r"[\w.:/-]+", text, flags=re.ASCII):
         return text
     return '"' + re.sub(r"[^\w .:/()#@+,-]", "?", text) + '"'

@@ -17,8 +17,8 @@ _SHORT = 7
 
 
 def revision_of(state: NodeState) -> str:
-    """Return what tells a node's system from others: the revision of its configuration, else its version. "" if it
-    is not known."""
+    """Return what distinguishes a node's system from others: the revision of its configuration, else its version. "" if
+    it is not known."""
     system = state.facts.system
     if system is None:
         return ""
@@ -42,7 +42,8 @@ def revisions(states: Iterable[NodeState]) -> list[tuple[str, int]]:
 
 
 def most_common(counts: Counter[str]) -> list[tuple[str, int]]:
-    """Unlike that of `Counter`, this order does not depend on which was counted first."""
+    """Return the counts, the most common first. Unlike that of `Counter`, this order does not depend on which was
+    counted first."""
     return sorted((+counts).items(), key=lambda pair: (-pair[1], pair[0]))
 
 

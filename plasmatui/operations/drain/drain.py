@@ -99,7 +99,8 @@ def undrain_steps(order: UndrainOrder, node: str, site: Site) -> tuple[Step, ...
 
 
 def _steps_to_undrain(order: UndrainOrder, node: str, site: Site) -> tuple[Step, ...]:
-    """Add a step for a node whose system no other step would ask."""
+    """Return the steps of `undrain_steps`, after a check that the system is running if no other step would contact
+    it."""
     found = undrain_steps(order, node, site)
     is_asked = node in order.off or any(step.effect is Effect.STARTS_SERVICE for step in found)
     if is_asked or not site.state(node).holds_system:
@@ -310,7 +311,7 @@ async def _start(work: NodeWork, step: ServiceStep) -> None:
     """Start a service, and wait until it is healthy in the cluster.
 
     Raises:
-        NodeFailedError: "service-unhealthy", with what was seen instead, shortly before the step's limit.
+        NodeFailedError: "service-unhealthy", with what was seen instead, shortly before the step's timeout.
     """
     from plasmatui.cluster.health import HealthChecks
     from plasmatui.cluster.services import shown_started

@@ -42,13 +42,15 @@ DRAINED = "drained"
 """Flag of a drained node while an operation works on it. It outlives a restart of the engine, and a failure."""
 
 DRAINING = "draining"
-"""The same for a node whose drain has failed or was cancelled. It was meant to be out, and stays so."""
+"""Flag of a node whose drain has failed or was cancelled, while an operation works on it. It was meant to be out of
+service, and stays so."""
 
 R = TypeVar("R", UpdateOrder, RebootOrder, RollbackOrder)
 
 
 class Rolling(Protocol):
-    """How a node leaves service: `drain`: its work is moved away first. `any_time`: no window is waited for."""
+    """How a node leaves service. With `drain`, its work is moved away first. With `any_time`, no maintenance window is
+    waited for."""
 
     @property
     def drain(self) -> bool: ...
@@ -238,7 +240,7 @@ async def _window(work: NodeWork, order: Rolling) -> str:
 
 
 class LeftOutError(NodeFailedError):
-    """The node is not healthy after it was disturbed, so it stays out of service."""
+    """The node is not healthy after it was disrupted, so it stays out of service."""
 
 
 @contextlib.asynccontextmanager

@@ -25,8 +25,8 @@ PACE: Final = 0.5
 
 MISSED_PACE: Final = 3.0
 MISSED: Final = 3
-"""Number of consecutive checks, and the seconds between them, that find the raft group without a majority before a
-stopped service is started again."""
+"""Number of consecutive checks that find the raft group without a majority before a stopped service is started
+again."""
 
 
 async def stop(work: NodeWork, service: Service, first: Callable[[], Awaitable[None]]) -> None:

@@ -1,4 +1,4 @@
-"""The one loop that empties a node, and its way back, for every order and every workload."""
+"""The one loop that empties a node and returns it to service, for every operation and every workload."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ VMS: Final = "plasmavmc"
 
 INTERVAL: Final = 1.0
 MAX_INTERVAL: Final = 15.0
-"""Seconds between two rounds. It grows while nothing moves: a job may run for days."""
+"""Most seconds between two rounds. The interval grows while nothing moves: a job may run for days."""
 
 OUTAGE: Final = 300.0
 """Seconds for which a cluster may fail to answer: its only API server may be the node that reboots."""
@@ -91,7 +91,7 @@ async def put_back(work: NodeWork, *, everywhere: bool = False) -> None:
 
 
 class _Loop:
-    """The running step of one node. `seen`: its facts when it was found empty."""
+    """Runs the cordon or uncordon step of one node. `seen` has the node's facts when it was found empty."""
 
     def __init__(self, work: NodeWork, together: frozenset[str], *, off: bool = False) -> None:
         self._off = off

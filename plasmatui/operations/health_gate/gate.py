@@ -46,10 +46,11 @@ from plasmatui.trace.recording import withheld
 
 INTERVAL: Final = 0.5
 MAX_INTERVAL: Final = 3.0
-"""Seconds between two samples. They grow during a long wait; a restart in between shows in the unit's counter."""
+"""Most seconds between two samples. The interval grows during a long wait; a restart in between shows in the unit's
+counter."""
 
 UNITS_INTERVAL: Final = 30.0
-"""Seconds between two readings of units that are all in order. Each is an SSH command, and a failure or a restart in
+"""Seconds between two readings of units that are all fine. Each is an SSH command, and a failure or a restart in
 between still shows in the next. The sample that decides always has a new one."""
 
 STEADY: Final = 4
@@ -75,7 +76,7 @@ Judge = Callable[[Sample, NodeHealth], list[Problem]]
 
 
 def soak_of(soak: int, settle: int) -> int:
-    """Return the seconds that a canary must stay healthy, from an order's options."""
+    """Return the seconds that a canary must stay healthy, from an operation's options."""
     return soak or min(SOAK, settle)
 
 
@@ -128,7 +129,7 @@ async def sample_of(node: str, site: Site, units: Units | None = None) -> Sample
 
 
 async def remember_health(work: NodeWork, ignored: tuple[str, ...] = ()) -> NodeHealth:
-    """Record the node's health before it is disturbed. A restarted engine reads it back. `ignored`: the order's
+    """Record the node's health before it is disrupted. A restarted engine reads it back. `ignored` has the operation's
     patterns of units, besides the inventory's."""
 
     async def read() -> NodeHealth | str:
@@ -167,7 +168,8 @@ class UnhealthyError(NodeFailedError):
 
 
 async def run_gate_step(work: NodeWork, step: str, gate: Callable[[], Awaitable[str]]) -> str:
-    """Same as `NodeWork.look`, whose errors have no `faults`, but it raises `UnhealthyError` if the gate does."""
+    """Run a health gate as a step of `NodeWork.look`, whose errors have no `faults`. If the gate raises
+    `UnhealthyError`, this does too."""
     faults = Faults()
 
     async def attempt() -> str:
@@ -203,7 +205,7 @@ class _Restarts:
         self._pace = Pace()
 
     async def since_last(self, units: Units) -> list[Problem]:
-        """Raises `CommandError`."""
+        """Return the units that have restarted in a loop since the last sample. Raises `CommandError`."""
         last = self._pace.last
         runs = runs_after_restart(units)
         restarts = {

@@ -54,7 +54,7 @@ async def require_subject(work: NodeWork, subject: Subject, facts: SystemFacts |
 
 
 async def reset_error(work: NodeWork) -> NodeFailedError:
-    """Return the error of a node that answers from a boot which this operation has not ordered."""
+    """Return the error of a node that answers from a boot which this operation has not requested."""
     text = f"{work.node} restarted unexpectedly while its system was being checked"
     if await was_reset_by_watchdog(work):
         text += ", because its watchdog reset it"
@@ -62,7 +62,8 @@ async def reset_error(work: NodeWork) -> NodeFailedError:
 
 
 async def was_reset_by_watchdog(work: NodeWork) -> bool:
-    """This only explains a failure, so a node that does not answer is not asked again."""
+    """Whether the node says that its watchdog reset it. This only explains a failure, so a node that does not answer is
+    not asked again."""
     try:
         return await ask_watchdog_reset(system(work))
     except CommandError:
@@ -83,7 +84,8 @@ async def lines_before_boot(work: NodeWork, *, quoted: tuple[str, ...] = ()) -> 
 
 
 def before_firmware(output: bytes) -> bytes:
-    """A boot may be recognised only after pages of its firmware, which begins by clearing the screen."""
+    """Return console output up to where the firmware begins. A boot may be recognised only after pages of its firmware,
+    which begins by clearing the screen."""
     end_of_linux = max((found.end() for found in _OF_LINUX.finditer(output)), default=0)
     firmware = _CLEARS_SCREEN.search(output, end_of_linux)
     return output if firmware is None else output[: firmware.start()]

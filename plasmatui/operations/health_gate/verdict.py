@@ -48,7 +48,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
         checks: "passed" if the inventory's own check passed.
         unwell: services that ran but were not healthy. unseen: unhealthy services that had no unit on the node.
         boot: "unfinished" if a job of its last boot had never ended.
-        works: "yes" if it had no `ailments`.
+        works: "yes" if `ailments` found nothing.
         ignored: patterns of the units whose failure the user accepts.
         restarted: the units that systemd had restarted, as `runs_after_restart` names them.
         storage: the file systems, arrays and pools that it had, and that a boot must bring up.
@@ -112,7 +112,7 @@ class Faults(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def hardware(self) -> Faults:
-        """Those that no system can have caused."""
+        """The faults that no system can have caused."""
         return Faults(parts=self.of_hardware, of_hardware=self.of_hardware)
 
     def are_all_in(self, other: Faults) -> bool:
@@ -171,8 +171,8 @@ def regressions(sample: Sample, before: NodeHealth) -> list[Problem]:
 
 
 def problems(sample: Sample, before: NodeHealth) -> list[Problem]:
-    """Return the `regressions`, and the profile's services that were stopped before and still do not work. A service
-    that ran and was unhealthy all the same may stay so: the cause may lie elsewhere, such as in a firewall."""
+    """Return what `regressions` finds, and the profile's services that were stopped before and still do not work. A
+    service that ran and was unhealthy all the same may stay so: the cause may be elsewhere, such as in a firewall."""
     found = regressions(sample, before)
     for name in sample.services:
         state = sample.unit_state(name)
@@ -188,7 +188,8 @@ def problems(sample: Sample, before: NodeHealth) -> list[Problem]:
 
 
 def older_problems(sample: Sample, before: NodeHealth) -> list[Problem]:
-    """Return the `problems` of services whose unit had failed before the change. A stopped one has shown nothing."""
+    """Return what `problems` finds for services whose unit had failed before the change. A stopped one has shown
+    nothing."""
     had_failed = {name for name, unit in sample.services.items() if unit in before.failed} - set(before.services)
     return [each for each in problems(sample, before) if each.subject in had_failed]
 

@@ -24,7 +24,7 @@ async def wait_healthy(work: NodeWork) -> str:
     """Wait until every service of the node that can be queried reports healthy. Return what was seen, in words.
 
     Raises:
-        NodeFailedError: "service-unhealthy", with each service's report, shortly before the step's limit.
+        NodeFailedError: "service-unhealthy", with each service's report, shortly before the step's timeout.
     """
     from plasmatui.cluster.health import HealthChecks, node_health
 

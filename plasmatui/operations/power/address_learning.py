@@ -1,6 +1,6 @@
-"""Learns a node's MAC and address while an order boots it from the network, and writes them into the inventory.
+"""Learns a node's MAC and address while an operation boots it from the network, and writes them into the inventory.
 
-A card is the node's if the machine that asks with it has the UUID of the node's BMC, or if the node's console shows it.
+A NIC is the node's if the machine that asks with it has the UUID of the node's BMC, or if the node's console shows it.
 If nothing says so, or the two disagree, a person is asked.
 """
 
@@ -31,13 +31,13 @@ from plasmatui.pxe.builtin.status import Mode, last_status
 from plasmatui.pxe.installers.arrivals import Arrival
 
 CONSOLE_WAIT: Final = 8.0
-"""Seconds that a console gets to show a card. iPXE prints it before it asks, but BMCs buffer their consoles."""
+"""Seconds that a console gets to show a NIC's MAC. iPXE prints it before it asks, but BMCs buffer their consoles."""
 
 YES, NO, CONTINUE = "yes", "no", "continue"
 
 
 class Verdict(Enum):
-    """Whose a card is, as seen from one node."""
+    """Whose a NIC is, as seen from one node."""
 
     OURS = auto()
     OTHER = auto()
@@ -46,14 +46,14 @@ class Verdict(Enum):
 
 
 def whose(evidence: Evidence, node: str) -> Verdict:
-    """Return whether a card that is not in the inventory belongs to a node."""
+    """Return whether a NIC that is not in the inventory belongs to a node."""
     if node in evidence.owners:
         return Verdict.OURS if len(evidence.owners) == 1 else Verdict.CONTRADICTED
     return Verdict.OTHER if evidence.owners else Verdict.UNKNOWN
 
 
 def evidence_for(arrivals: list[Arrival], site: Site) -> dict[Arrival, Evidence]:
-    """Return what BMCs and consoles say about these cards."""
+    """Return what BMCs and consoles say about these NICs."""
     by_uuid: dict[str, list[str]] = defaultdict(list)
     by_console: dict[str, list[str]] = defaultdict(list)
     for name in site.inventory().nodes:
@@ -77,7 +77,7 @@ def evidence_for(arrivals: list[Arrival], site: Site) -> dict[Arrival, Evidence]
 
 
 def _is_open(arrival: Arrival, inventory: Inventory) -> bool:
-    """Whether a card waits, and belongs to no node yet."""
+    """Whether a NIC waits, and belongs to no node yet."""
     if not arrival.waits:
         return False
     nodes = inventory.nodes.values()
@@ -85,7 +85,7 @@ def _is_open(arrival: Arrival, inventory: Inventory) -> bool:
 
 
 class Learner:
-    """Follows the arrivals for one boot. `since`: Unix seconds of its power order."""
+    """Follows the NICs that ask to boot during one boot of a node. `since` is the Unix time of its power command."""
 
     def __init__(self, work: NodeWork, since: float) -> None:
         self._work = work
@@ -123,10 +123,10 @@ class Learner:
         return bool(undecided)
 
     async def _decide(self, undecided: list[Arrival]) -> None:
-        """Deal with the cards about which the consoles have had time to speak."""
+        """Deal with the NICs that the consoles have had time to show."""
         now = time.monotonic()
         due = [each for each in undecided if now - self._first_seen.setdefault(each.mac, now) >= CONSOLE_WAIT]
-        if self._macs:  # the node can go on to the card that is known
+        if self._macs:  # the node can move on to the NIC that is known
             await self._dismiss(*(arrival.mac for arrival in due))
         elif due and (evidence := self._open().get(due[0])) is not None:
             await self._ask(due[0], evidence.text)
@@ -147,7 +147,7 @@ class Learner:
         return [each for each in arrivals if each.at >= self._since]
 
     def _open(self) -> dict[Arrival, Evidence]:
-        """Return the cards that may still turn out to be this node's."""
+        """Return the NICs that may still turn out to be this node's."""
         waiting = self._reading().open
         return {each: waiting[each] for each in self._of_this_boot(waiting) if each.mac not in self._dismissed}
 

@@ -59,7 +59,8 @@ KEY_WAIT = 25.0
 """Seconds that the console gets to show the host key before a person is asked."""
 
 CONSOLE_TIMEOUT = 180.0
-"""Seconds for a lost console to come back: two minutes of a silent BMC, and the pause before our next attempt."""
+"""Seconds for a lost console to come back: two minutes of an unresponsive BMC, and the pause before our next
+attempt."""
 
 TRUST = "trust"
 """Answer that accepts a host key which the console did not show."""
@@ -144,7 +145,7 @@ def _watch_step(id_: str, goal: str, retries: int = 0) -> Step:
 
 
 async def look(order: BootOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Leave out nodes that have nothing harmless to boot from the network."""
+    """Skip nodes that have nothing harmless to boot from the network."""
     if order.netboot:
         return await chosen_image.planned(order, plans, site.inventory())
     return order, plans if order.disk or order.image else netboot.without_installers(plans, site, "that wipes at once")
@@ -244,7 +245,7 @@ async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
         learner = Learner(work, work.history.begun("power-up"))
         if not await wait_for_network_boot(work, "wait-installer", Installer(learner)):
             continue
-        await virtual_cd.eject(work)  # a silent console has not shown the kernel
+        await virtual_cd.eject(work)  # a console without output has not shown the kernel
         if await work.look("wait-ssh", partial(_ssh, work, learner)):
             break
         work.amend(StepResult.SKIPPED, "its host key was not seen on the console, so the node will be booted again")
@@ -272,13 +273,13 @@ async def wait_for_network_boot(work: NodeWork, step: str, goal: FromNetwork) ->
 
 
 def _current(work: NodeWork) -> BootTimeline | None:
-    """Return the boot that follows our power order, or None if it has not started yet."""
+    """Return the boot that follows our power command, or None if it has not started yet."""
     return boot_after(work, "power-up")
 
 
 async def _booted(work: NodeWork) -> bool | None:
-    """Whether an interrupted power order took effect. A boot that began after it shows that it did. A machine that
-    is off, or whose override is still set, did not boot."""
+    """Whether an interrupted power command took effect. A boot that began after it shows that it did. A machine that is
+    off, or whose override is still set, did not boot."""
     async for _ in Polls(0.5, SIGN):
         if _current(work) is not None:
             return True
@@ -323,7 +324,7 @@ async def _ssh(work: NodeWork, learner: Learner) -> bool:
 
 async def _may_show_key_in_next_boot(work: NodeWork) -> bool:
     """Whether the node is booted again because its console has missed the host key, which is printed only once. A BMC
-    that shares the host's port loses its console while Linux loads the card's driver.
+    that shares the host's port loses its console while Linux loads the NIC's driver.
 
     Raises:
         CommandError: sshd has not started, so the key is still to come.

@@ -32,14 +32,15 @@ TO_NETWORK: Final = "rebooted-to-network"
 WRONG_BOOT: Final = "wrong-boot"
 
 PROBE: Final = 10.0
-"""Seconds between two SSH attempts while logs and console are silent."""
+"""Seconds between two SSH attempts while logs and console show nothing."""
 
 OTHER_KEY_TIMEOUT: Final = 30.0
 """Seconds for which a new system may show another host key at its login prompt."""
 
 
 class _FromDisk(Goal):
-    """Firmware may try the network first, and a system overcomes many errors. So only a dead end stops such a boot.
+    """A goal of a boot from the disk. Firmware may try the network first, and a system overcomes many errors. So only a
+    dead end stops such a boot.
 
     Args:
         toplevel: the store path of the system; "" for the one that the node was last known to boot next.
@@ -79,7 +80,8 @@ class _FromDisk(Goal):
 
 
 class System(_FromDisk):
-    """The node's system answers on SSH. An encrypted disk is opened, or holds the node: see `wait_for_system`.
+    """The goal that the node's system answers on SSH. An encrypted disk is opened, or holds the node: see
+    `wait_for_system`.
 
     Args:
         other_than: the id of the boot before.
@@ -118,7 +120,7 @@ class System(_FromDisk):
 
 
 class LoginPrompt(_FromDisk):
-    """The timeline shows that the system on the disk is up. This needs no login."""
+    """The goal that the timeline shows that the system on the disk is up. This needs no login."""
 
     async def reach(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
         self._announce(work)
@@ -144,7 +146,7 @@ class FromNetwork(Goal):
 
 
 class Installer(FromNetwork):
-    """Something is up that may be our installer. The steps after the wait check whether it is."""
+    """The goal that something is up that may be our installer. The steps after the wait check whether it is."""
 
     def __init__(self, learner: Learner) -> None:
         self._learner = learner
@@ -209,7 +211,7 @@ async def poll_until(
 
 
 def iso_still_tries(work: NodeWork, boot: BootTimeline) -> bool:
-    """Whether the ISO's script may yet reach the server. It tries the cards in turn, and shows each failure."""
+    """Whether the ISO's script may yet reach the server. It tries the NICs in turn, and shows each failure."""
     gave_up = any(finding.id == "iso-no-network" for finding in boot.findings)
     if gave_up or not boot.stages or work.site.inventory().boot_way(work.node) is not BootWay.CD:
         return False
@@ -218,7 +220,7 @@ def iso_still_tries(work: NodeWork, boot: BootTimeline) -> bool:
 
 
 async def _probe(work: NodeWork) -> None:
-    """Wait until SSH answers at the installer's address. This detects machines that boot with a silent console."""
+    """Wait until SSH answers at the installer's address. This detects machines that boot without console output."""
     from plasmatui.remote.target import NoAddressError, Role
 
     while boot_after(work, "power-up") is None:

@@ -113,7 +113,7 @@ def is_by_hand(node: str, site: Site) -> bool:
 
 
 def failure_of(node: str, finding: Finding) -> NodeFailedError:
-    """Return a finding of a boot as the result of an order."""
+    """Return a finding of a boot as the error of an operation."""
     return _with_remedy(node, finding.id, f"{node}: {finding.cause}", finding.evidence, finding.remedy)
 
 
@@ -122,7 +122,7 @@ def _with_remedy(node: str, id_: str, cause: str, evidence: tuple[str, ...], rem
 
 
 def why_stopped(work: NodeWork, boot: BootTimeline) -> NodeFailedError:
-    """Return the finding that explains why a boot stopped."""
+    """Return the error with the finding that explains why a boot stopped."""
     finding = boot.error or _stall_of(boot)
     if finding is not None:
         return failure_of(work.node, finding)
@@ -154,7 +154,7 @@ class _Wait:
         return boot_after(self._work, *self._ordered)
 
     async def read_console(self) -> None:
-        """Keep the last lines that the console has shown since the order."""
+        """Keep the last lines that the console has shown since the boot was requested."""
         work = self._work
         async for poll in Polls(CONSOLE_INTERVAL):
             if poll.elapsed:
@@ -182,7 +182,7 @@ class _Wait:
     def _check_power(self) -> None:
         work = self._work
         power = work.site.state(work.node).power
-        if power.value is not Power.OFF or power.by:  # who has switched it off may switch it on again
+        if power.value is not Power.OFF or power.by:  # whoever has switched it off may switch it on again
             self._last_on = time.monotonic()
         elif time.monotonic() - self._last_on >= OFF_TIMEOUT:
             text = f"{work.node} is off, although no operation has switched it off"

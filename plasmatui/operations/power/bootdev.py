@@ -30,7 +30,7 @@ IN_POST = "the BMC accepts no boot override during the self-test, so the overrid
 KEPT = "the BMC applies the override to every boot, not only the next. Run `plasmatui bootdev none` after the boot"
 
 READ_OVERRIDE = "read-override"
-"""The id of the step "read-boot" in an order that also reboots, where the reading of the boot id has that name."""
+"""The id of the step "read-boot" in an operation that also reboots, where the reading of the boot id has that name."""
 
 
 def steps(order: BootDeviceOrder, node: str, site: Site) -> tuple[Step, ...]:
@@ -64,7 +64,7 @@ def _plan_text(boot: BootDevice) -> str:
 
 
 def in_mode(boot: BootDevice, node: str, site: Site) -> BootDevice:
-    """Return the override with the node's firmware mode from the inventory, unless the order sets one."""
+    """Return the override with the node's firmware mode from the inventory, unless it has one already."""
     bmc = site.inventory().bmcs.get(node)
     if boot.uefi is not None or boot.device is Device.NONE or bmc is None or not bmc.firmware:
         return boot
@@ -78,8 +78,8 @@ async def set_boot_device(work: NodeWork, order: BootDeviceOrder) -> None:
 
 
 async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None], *, restarts: bool = False) -> str:
-    """Run the steps of `override_steps`. If neither order nor inventory sets a firmware mode, the BMC's mode is
-    kept.
+    """Run the steps of `override_steps`. If neither the operation nor the inventory sets a firmware mode, the BMC's
+    mode is kept.
 
     Some BMCs (sushy-emulator) have no one-time override. Their permanent one is accepted, and the returned note says
     so.
@@ -145,7 +145,8 @@ async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None]
 
 
 def _about_mode(chosen: bool | None, seen: BootDevice) -> str:
-    """Return a note about the firmware mode that was read back. `chosen`: the order or the inventory set it."""
+    """Return a note about the firmware mode that was read back. `chosen` is the mode that the operation or the
+    inventory has set, or None."""
     if chosen is None:
         return KEPT_BIOS if seen.uefi is False else ""
     return NO_MODE if seen.uefi is None else ""

@@ -36,7 +36,7 @@ async def planned(
     order: BootOrder, plans: Sequence[NodePlan], inventory: Inventory
 ) -> tuple[BootOrder, tuple[NodePlan, ...]]:
     """Return the order with the image's version, so that a later deployment does not change what was confirmed. Nodes
-    that cannot boot the image are left out."""
+    that cannot boot the image are skipped."""
     try:
         image = await _find(inventory, order.netboot)
     except StoreError as error:

@@ -17,16 +17,16 @@ FINDING: Final = "nothing-after-offer"
 FINDING_AFTER: Final = 45.0
 """Seconds without a request until the finding. Firmware waits up to 32 s for further offers (PXE 2.1)."""
 OWN_CARD_LIMIT: Final = 120.0
-"""Seconds until the order fails, if the card is the node's."""
+"""Seconds until the operation fails, if the NIC is the node's."""
 UNKNOWN_CARD_LIMIT: Final = 900.0
-"""The same if it may be another machine's, while the node still tests its memory."""
+"""Seconds until the operation fails, if the NIC may be another machine's while the node still tests its memory."""
 
 _PROBE: Final = "02:"
 """How the made-up MACs of our own probes for DHCP servers begin. No request ever follows those."""
 
 
 class FirewallWatch:
-    """Follows the offers during one boot. `since`: Unix seconds of its power order."""
+    """Follows the DHCP offers during one boot. `since` is the Unix time of its power command."""
 
     def __init__(self, work: NodeWork, since: float) -> None:
         self._work = work

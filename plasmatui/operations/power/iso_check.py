@@ -24,7 +24,8 @@ TIMEOUT: Final = 120.0
 """Seconds for the answer. The service makes one ISO at a time, about ten in a second."""
 
 CONNECT_RETRIES: Final = 3
-"""They take 1.5 s together, in which the service begins to listen for a BMC that was just added to the inventory."""
+"""Retries of the connection. They take 1.5 s together, in which the service begins to listen for a BMC that was just
+added to the inventory."""
 
 
 async def ready_iso(inventory: Inventory, node: str) -> str:
@@ -42,8 +43,7 @@ async def ready_iso(inventory: Inventory, node: str) -> str:
 
 
 async def with_isos(plans: Sequence[NodePlan], inventory: Inventory) -> tuple[NodePlan, ...]:
-    """Leave out the nodes with `boot: cd` that cannot get their ISO. The service is asked once for nodes that are
-    alike."""
+    """Skip the nodes with `boot: cd` that cannot get their ISO. The service is asked once for nodes that are alike."""
     nodes = [plan.node for plan in plans if not plan.skipped and inventory.boot_way(plan.node) is BootWay.CD]
     errors: dict[str, IsoError | None] = {}
     for node in nodes:

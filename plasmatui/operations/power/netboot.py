@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
 
 def without_installers(plans: Iterable[NodePlan], site: Site, why: str) -> tuple[NodePlan, ...]:
-    """Leave out the nodes whose profile has an installer with answers. `why` the order does not suit them."""
+    """Skip the nodes whose profile has an installer with an answer file. `why` says why the operation does not suit
+    them."""
     text = "{0}: its profile installs from an answer file, and {1}. To install it, run `plasmatui provision {0}`"
     return tuple(
         NodePlan(plan.node, skipped=text.format(plan.node, why), error="refused")
@@ -40,7 +41,7 @@ def offers_of(inventory: Inventory) -> Offers | None:
 
 
 def arrivals_of(inventory: Inventory) -> tuple[Arrival, ...]:
-    """Return the machines that asked the boot service while orders waited."""
+    """Return the machines that asked the boot service while operations waited."""
     return tuple(each for path in state_files(inventory) for each in Arrivals(path).all())
 
 
@@ -56,12 +57,12 @@ async def end_offer(work: NodeWork) -> None:
 
 
 async def dismiss(work: NodeWork, *macs: str) -> None:
-    """Let the boot service know that cards are not the node's."""
+    """Let the boot service know that these NICs are not the node's."""
     await _change_offer(work, lambda offer: offer and msgspec.structs.replace(offer, dismissed=offer.dismissed + macs))
 
 
 async def _change_offer(work: NodeWork, change: Callable[[Offer | None], Offer | None]) -> None:
-    """Does nothing if no boot service ever served this inventory here. Never fails."""
+    """Change the node's offer. Does nothing if no boot service ever served this inventory here. Never fails."""
     for path in state_files(work.site.inventory()):
         try:
             with work.uncancelled():  # so that nothing is written after the runner has withdrawn the offer

@@ -1,5 +1,5 @@
-"""Finds out for a plan whether a network boot can reach the installer. What is certain leaves the node out, and what is
-only likely becomes a note."""
+"""Finds out for a plan whether a network boot can reach the installer. A certain obstacle skips the node, and one that
+is only likely becomes a note."""
 
 from __future__ import annotations
 
@@ -48,7 +48,8 @@ async def bootable(
     boots: bool,
     progress: Callable[[str], None] | None = None,
 ) -> tuple[tuple[NodePlan, ...], tuple[str, ...]]:
-    """Return the plans of an order that `boots` an installer or only runs one, and notes on the whole."""
+    """Return the checked plans of an operation that `boots` an installer or only runs one, and the notes that concern
+    them all."""
     if getattr(order, "disk", False) or getattr(order, "image", "") or all(plan.skipped for plan in plans):
         return tuple(plans), ()
     chosen = bool(getattr(order, "netboot", ""))  # such an image was checked when it was looked up
@@ -139,7 +140,7 @@ def _without_address(nodes: list[str], inventory: Inventory, status: Status) -> 
         return {}, ()
     try:
         site = make_site(inventory)
-    except SiteError:  # the card has just lost its address, which `serve` reports in a moment
+    except SiteError:  # the NIC has just lost its address, which `serve` reports in a moment
         return {}, ()
     left = pool.supply(inventory, site, map(IPv4Address, status.in_use), read_leases(Path(inventory.pxe.directory)))
     nodes = [node for node in nodes if node not in left.holders]
@@ -206,7 +207,7 @@ async def _boot_script(inventory: Inventory) -> str:
 
 
 async def _other_version(inventory: Inventory) -> Fault | None:
-    """Ask the boot service for its version, if orders reach one on this host."""
+    """Ask the boot service for its version, if operations reach one on this host."""
     service = await _own_service(inventory) if offers_of(inventory) is not None else None
     return other_version(service.version) if service is not None and service.version != __version__ else None
 

@@ -36,7 +36,8 @@ async def wait_out_restart(work: NodeWork) -> bool:
 
 
 async def _boot_that_panicked(work: NodeWork) -> BootTimeline | None:
-    """A system that had come up before its panic may be writing a crash dump, and does not count."""
+    """Return the last boot that has ended, if it panicked. A system that had come up before its panic may be writing a
+    crash dump, and does not count."""
     boots = await work.site.boots.timelines(work.node, 2)
     last = next((boot for boot in boots if boot.outcome != "running"), None)
     if last is None or last.has_crashed or not last.halted:

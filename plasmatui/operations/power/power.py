@@ -1,4 +1,4 @@
-"""Power orders: on, off, soft, cycle, reset. An order is done when the BMC reports the new state."""
+"""Power commands: on, off, soft, cycle, reset. A command is done when the BMC reports the new state."""
 
 from __future__ import annotations
 
@@ -37,7 +37,8 @@ LOOK_PACE = 0.1
 """Seconds between two polls."""
 
 _SHARE = 0.95
-"""Share of the step's limit that the wait may use. It must end before the limit, so that it can report what it saw."""
+"""Share of the step's timeout that the wait may use. It must end before the timeout, so that it can report what it
+saw."""
 
 _GOAL = {
     PowerAction.ON: Power.ON,
@@ -59,7 +60,7 @@ _TEXT = {
 
 
 def steps(order: PowerOrder, node: str, site: Site) -> tuple[Step, ...]:
-    """Return the steps: read the power, send the order, wait."""
+    """Return the steps: read the power, send the command, wait."""
     action = order.action
     describe = site.machines.describe
     ask = describe(node, "power")
@@ -82,13 +83,13 @@ def steps(order: PowerOrder, node: str, site: Site) -> tuple[Step, ...]:
 
 
 def wait_on_step(command: str, text: str = "Wait until the BMC reports on") -> Step:
-    """Return the step of `wait_on`. A BMC that shares the host's port is silent while that port starts and its switch
-    blocks it, so the attempts together last for more than two minutes."""
+    """Return the step of `wait_on`. A BMC that shares the host's port does not respond while that port starts and its
+    switch blocks it, so the attempts together last for more than two minutes."""
     return Step("wait-on", text, command, ON_LIMIT, retries=2)
 
 
 async def wait_on(work: NodeWork, has_booted: Callable[[], bool] = bool) -> bool:
-    """Whether the machine is seen to be on in time. If its BMC is silent, `has_booted` may show that instead."""
+    """Whether the machine is seen to be on in time. If its BMC does not respond, `has_booted` may show that instead."""
     limit = work.limit("wait-on") * _SHARE
 
     async def ask() -> bool | None:
@@ -120,7 +121,7 @@ def _leaves(order: PowerOrder) -> Leaves:
 
 @does(PowerOrder, steps, level=level, powers=True, resumes=False, urgent=True, leaves=_leaves)
 async def change_power(work: NodeWork, order: PowerOrder) -> None:
-    """Read the power, send the order, and wait until the BMC reports the wanted state."""
+    """Read the power, send the command, and wait until the BMC reports the wanted state."""
     action = order.action
     goal = _GOAL[action]
     before = await work.look("read-power", lambda: work.controller().power())
@@ -192,7 +193,7 @@ async def restart_from(work: NodeWork, before: Power, boot: BootDevice) -> None:
 
 
 async def _reached(work: NodeWork, wanted: Power, limit: float, *, brief: bool) -> bool:
-    """Whether the BMC reports `wanted` within `limit` seconds. `brief`: the state may last only a moment, so poll
+    """Whether the BMC reports `wanted` within `limit` seconds. With `brief`, the state may last only a moment, so poll
     fast."""
     begin = time.monotonic()
     async for _ in Polls(LOOK_PACE, min(CLOSE_LOOK, limit)):

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 BACK_LIMIT = 600.0
 """Seconds until a BMC answers again: some take five minutes."""
 FIRST_LOOK = 5.0
-"""Seconds during which the BMC may still answer, because it has not gone down yet."""
+"""Seconds during which the BMC may still answer, because it has not gone down yet. Later polls are as far apart."""
 
 
 def steps(order: RestartBmcOrder, node: str, site: Site) -> tuple[Step, ...]:
@@ -41,14 +41,14 @@ def steps(order: RestartBmcOrder, node: str, site: Site) -> tuple[Step, ...]:
 
 @does(RestartBmcOrder, steps, resumes=False)
 async def restart_bmc(work: NodeWork, order: RestartBmcOrder) -> None:
-    """Run the steps."""
+    """Restart the BMC, and wait until it answers."""
     await work.act("restart-bmc", lambda: work.controller().restart())
     power = await work.look("wait-bmc", lambda: _back(work))
     work.update(after=f"answers, {power}")
 
 
 async def _back(work: NodeWork) -> Power:
-    """Return the power state that the restarted BMC reports. Only the step's limit ends the wait."""
+    """Return the power state that the restarted BMC reports. Only the step's timeout ends the wait."""
     await asyncio.sleep(FIRST_LOOK)
     async for _ in Polls(FIRST_LOOK):
         with contextlib.suppress(BmcError):

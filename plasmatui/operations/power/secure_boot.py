@@ -23,7 +23,7 @@ TIMEOUT: Final = 8.0
 
 
 async def with_secure_boot(order: Order, plans: Sequence[NodePlan], site: Site) -> tuple[NodePlan, ...]:
-    """Return the plans of an order that boots an installer, with a warning where it would be refused."""
+    """Return the plans of an operation that boots an installer, with a warning where it would be refused."""
     if getattr(order, "disk", False):
         return tuple(plans)
     inventory = site.inventory()

@@ -76,7 +76,7 @@ def _changes(bios: Bios, wanted: dict[str, str]) -> dict[str, str]:
 async def look(
     order: SetBiosOrder, plans: tuple[NodePlan, ...], site: Site
 ) -> tuple[SetBiosOrder, tuple[NodePlan, ...]]:
-    """Show each change with its present value, and leave out nodes on which the order cannot work."""
+    """Show each change with its present value, and skip nodes on which the operation cannot work."""
 
     async def one(plan: NodePlan) -> NodePlan:
         node, wanted = plan.node, _wanted(order, plan.node, site)

@@ -65,7 +65,7 @@ async def switch_off(work: NodeWork, *, soft: bool) -> None:
 
 
 async def _order(work: NodeWork, soft: bool, unsent: Callable[[str], None]) -> None:
-    """Send the power order and ignore errors. The next step checks the result. `unsent` gets the reason if the BMC
+    """Send the power command and ignore errors. The next step checks the result. `unsent` gets the reason if the BMC
     could not be asked at all."""
     machines, node = work.site.machines, work.node
     try:

@@ -8,14 +8,15 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Stage
 
 GRACE = 15.0
-"""Seconds that a boot with an error must stand still before the order fails. iPXE scripts retry after 10 s."""
+"""Seconds that a boot with an error must stand still before the operation fails. iPXE scripts retry after 10 s."""
 
 DHCP_GRACE = 35.0
-"""The same until a boot script runs: firmware retries DHCP after up to 32 s (PXE 2.1), and then tries its next card."""
+"""Seconds that a boot must stand still as long as no boot script has run: firmware retries DHCP after up to 32 s (PXE
+2.1), and then tries its next NIC."""
 
 SETTLED = 3.0
-"""The same after an installer's panic. Nothing retries there, but another log may still show the cause. An installed
-system gets `GRACE`, since it may reset by itself and start another generation."""
+"""Seconds that a boot must stand still after an installer's panic. Nothing retries there, but another log may still
+show the cause. An installed system gets `GRACE`, since it may reset by itself and start another generation."""
 
 LOOP_LIMIT = 180.0
 """Seconds after which a boot that keeps moving without getting past its error counts as a loop."""
@@ -26,7 +27,8 @@ _TRIED_AGAIN = frozenset(
 
 
 class Standstill:
-    """Follows a boot from the moment at which it stopped. `after_halt`: its seconds after a panic or emergency."""
+    """Follows a boot from the moment at which it stopped. `after_halt` is the seconds that it gets after a panic or
+    emergency."""
 
     def __init__(self, after_halt: float = SETTLED) -> None:
         self._after_halt = after_halt
@@ -35,7 +37,7 @@ class Standstill:
         self._signs: object = None
 
     def left(self, boot: BootTimeline) -> float:
-        """Return the seconds that the boot still has to go on."""
+        """Return the seconds that the boot has left to make progress."""
         now = time.monotonic()
         signs = boot.number, [(span.stage, span.state, span.percent, span.evidence) for span in boot.stages]
         if signs != self._signs:

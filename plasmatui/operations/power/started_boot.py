@@ -1,4 +1,4 @@
-"""Finds the boot that our power order started."""
+"""Finds the boot that our power command started."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from plasmatui.model.words import Stage
 from plasmatui.operations.runner.node_work import NodeWork
 
 CLOCKS: Final = 2.0
-"""Seconds by which a boot may seem to begin before its power order, because clocks differ."""
+"""Seconds by which a boot may seem to begin before its power command, because clocks differ."""
 
 _ORDERS: Final = (Stage.OVERRIDE_SET, Stage.POWERING_ON)
 
@@ -18,7 +18,7 @@ _OURS: Final = (Stage.POWERING_ON, Stage.FIRMWARE)
 
 
 def remember_boot(work: NodeWork) -> None:
-    """Remember the boot that the next power order or reboot ends. Call this right before each."""
+    """Remember the boot that the next power command or reboot ends. Call this right before each."""
     work.history.note_clock()
     former = work.site.boots.current(work.node)
     work.former_boot = former.number if former is not None else 0
@@ -27,7 +27,7 @@ def remember_boot(work: NodeWork) -> None:
 
 
 def boot_after(work: NodeWork, *ordered: str) -> BootTimeline | None:
-    """Return the boot started by the last of the steps `ordered`, each of which starts one. None if it has not begun
+    """Return the boot started by the last of the steps in `ordered`, each of which starts one. None if it has not begun
     yet.
 
     The boot override is no evidence: it belongs to the boot that it is set for, but may have been set long before.
@@ -36,7 +36,7 @@ def boot_after(work: NodeWork, *ordered: str) -> BootTimeline | None:
     if boot is None or boot.number == work.former_boot:
         return None
     begin, ours = _begin(boot)
-    # By our own clock, what began before the order is the boot before, such as that of an installer.
+    # By our own clock, what began before the command is the boot before, such as that of an installer.
     apart = 0.0 if ours and work.former_boot is None else CLOCKS
     if begin is None or begin < max(work.history.begun(step) for step in ordered) - apart - work.history.set_back:
         return None
@@ -45,7 +45,7 @@ def boot_after(work: NodeWork, *ordered: str) -> BootTimeline | None:
 
 def _begin(boot: BootTimeline) -> tuple[float | None, bool]:
     """Return when the machine itself started to boot, in Unix seconds, and whether our clock says so. None if only the
-    override is known, or the reboot that we ordered of a machine that was found running."""
+    override is known, or the reboot that we requested of a machine that was found running."""
     own = [span for span in boot.stages if span.stage not in (Stage.OVERRIDE_SET, Stage.REBOOT)]
     if boot.stages and not own:
         return None, False

@@ -24,7 +24,7 @@ Steps = Callable[[UndrainOrder, str, Site], tuple[Step, ...]]
 
 
 def first(then: Steps) -> Steps:
-    """Return the steps of an order with those before them that switch a node on, if the plan found it off."""
+    """Wrap a planner of steps, so that it begins with those that switch a node on if the plan found it off."""
 
     def steps(order: UndrainOrder, node: str, site: Site) -> tuple[Step, ...]:
         if node not in order.off:
@@ -46,7 +46,7 @@ def first(then: Steps) -> Steps:
 
 
 async def look(order: UndrainOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add these steps for the nodes that are off."""
+    """Add the steps that switch a node on to the plans of the nodes that are off."""
     order = replace(order, off=await is_off([plan.node for plan in plans], site))
     return order, tuple(replace(plan, steps=kind_of(order).steps(order, plan.node, site)) for plan in plans)
 

@@ -44,14 +44,15 @@ async def set_boot_device(work: NodeWork, boot: BootDevice) -> None:
 
 
 async def eject_if_kernel_runs(work: NodeWork) -> None:
-    """Eject the ISO if the boot that the order began has got that far."""
+    """Eject the ISO if the boot that the operation began has got that far."""
     boot = boot_after(work, "power-up") if inserted_iso(work.site, work.node, work.mark) else None
     if boot is not None and any(span.stage in _KERNEL_RUNS for span in boot.stages):
         await eject(work)
 
 
 async def eject(work: NodeWork) -> None:
-    """Eject the ISO, if the order has inserted one. A failure does not stop the order: `eject_at_end` tries again."""
+    """Eject the ISO, if the operation has inserted one. A failure does not stop the operation: `eject_at_end` tries
+    again."""
     inserted = inserted_iso(work.site, work.node, work.mark)
     if inserted is None or inserted.stuck:
         return

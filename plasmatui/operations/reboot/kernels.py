@@ -28,14 +28,14 @@ class WaitingKernel:
 
 @dataclass(frozen=True)
 class _File:
-    """A package keeps the time at which a file was `built`. The time of its inode says when it was `installed`."""
+    """When a file was built, which its package preserves, and when it was installed, which its inode says."""
 
     built: int
     installed: int
 
 
 def waiting_kernel(printed: str) -> WaitingKernel | None:
-    """Return the newest such kernel from the output of `ARGV`."""
+    """Return the newest kernel that waits for a reboot, from the output of `ARGV`."""
     running = printed.partition("\n")[0].strip()
     listed = re.findall(r"(?m)^(\d{1,12}) (\d{1,12}) /boot/(\S+)$", printed)
     files = {name: _File(int(built), int(installed)) for built, installed, name in listed}
@@ -54,7 +54,8 @@ def waiting_kernel(printed: str) -> WaitingKernel | None:
 
 
 def _boot_time(printed: str) -> int | None:
-    """The kernel's time is too early in a container, and that of PID 1 on a board without a clock."""
+    """Return the later of two boot times. The kernel's time is too early in a container, and that of PID 1 on a board
+    without a clock."""
     found = re.findall(r"(?m)^btime (\d{1,12})$", printed) + re.findall(r"(?m)^(\d{1,12}) \d+ /proc/1$", printed)
     return max(map(int, found), default=None)
 

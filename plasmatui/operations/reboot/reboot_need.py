@@ -48,7 +48,8 @@ class RebootNeed(msgspec.Struct, frozen=True):
 
 
 async def ask_reboot_need(node: str, site: Site, *, after_command: bool = False) -> RebootNeed:
-    """`after_command`: a command of `--run` has just succeeded on the node. Raises `CommandError`."""
+    """Ask a node whether it needs a reboot. `after_command` means that a command of `--run` has just succeeded on it.
+    Raises `CommandError`."""
     facts = await observe_system(node, site)
     need = reboot_need(facts, await ask_batch(site.hosts().system(node), ARGVS, limit=2 * LIMIT))
     hazards = hazards_of((Effect.STOPS_MACHINE,), site.state(node), site.failed())
@@ -86,7 +87,8 @@ def reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> RebootNeed:
 
 
 def _from_kernel(kernel: kernels.WaitingKernel) -> RebootNeed:
-    """On a minimal Debian, a kernel's package writes no `SENTINEL`."""
+    """Return the answer for a node with a newer kernel. On a minimal Debian, a kernel's package writes no
+    `SENTINEL`."""
     if not kernel.has_initrd:
         answer, reason = Reboot.UNKNOWN, f"Linux {kernel.release} is installed, but /boot has no initrd for it"
     elif kernel.came_after_boot:
@@ -97,8 +99,8 @@ def _from_kernel(kernel: kernels.WaitingKernel) -> RebootNeed:
 
 
 def _from_needs_restarting(program: str, ran: Completed) -> RebootNeed:
-    """Status 1 means yes (dnf-needs-restarting(8)). But those of dnf and zypper also end with 1 after an error, so
-    their verdict must be in the output, too."""
+    """Return the answer of `needs-restarting`. Status 1 means yes (dnf-needs-restarting(8)). But those of dnf and
+    zypper also end with 1 after an error, so their verdict must be in the output, too."""
     if ran.status == 0:
         return RebootNeed(Reboot.NO, f"{program} says so")
     if ran.status == 1 and re.search(rb"Reboot is (required|suggested)", ran.out):
@@ -107,7 +109,7 @@ def _from_needs_restarting(program: str, ran: Completed) -> RebootNeed:
 
 
 def _from_zypper(ran: Completed) -> RebootNeed:
-    """See zypper(8), "EXIT CODES"."""
+    """Return the answer of `zypper needs-rebooting`. See zypper(8), "EXIT CODES"."""
     if ran.status not in (0, _ZYPPER_REBOOT_NEEDED):
         return _failed("zypper needs-rebooting", ran)
     return RebootNeed(Reboot.YES if ran.status else Reboot.NO, "zypper needs-rebooting says so")

@@ -199,7 +199,8 @@ async def restart(work: NodeWork, order: RebootOrder) -> None:
 
 
 async def _name_remaining_need(work: NodeWork) -> None:
-    """Otherwise each run would reboot such a node again, without a word. The node is healthy, so it does not fail."""
+    """Warn if the node still needs a reboot. Otherwise each run would reboot it again, without a word. The node is
+    healthy, so it does not fail."""
     try:
         need = await ask_reboot_need(work.node, work.site, after_command=True)
     except CommandError as error:
@@ -228,7 +229,8 @@ async def _ask(work: NodeWork, step: str, *, after_command: bool = False) -> Reb
 
 
 async def _ask_after_wait(work: NodeWork) -> RebootNeed:
-    """A drain can take hours, in which somebody may have rebooted the node."""
+    """Ask again whether the node needs a reboot. A drain can take hours, in which somebody may have rebooted the
+    node."""
     try:
         return await ask_reboot_need(work.node, work.site)
     except CommandError as error:
@@ -237,7 +239,7 @@ async def _ask_after_wait(work: NodeWork) -> RebootNeed:
 
 def _end_without_reboot(work: NodeWork, need: RebootNeed) -> None:
     if need.answer is Reboot.UNKNOWN:
-        work.turns.spare(work.node)  # it is healthy, so the others go on
+        work.turns.spare(work.node)  # it is healthy, so the others continue
         raise _cannot_tell(work.node, need)
     work.update(after="not rebooted", message=str(need))
 

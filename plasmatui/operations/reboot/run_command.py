@@ -98,7 +98,8 @@ async def _read_boot(work: NodeWork) -> str:
 
 
 async def _make_way(work: NodeWork) -> None:
-    """All commands share one unit, which stays active while an earlier one has children."""
+    """Free the unit for a new command, unless the node is busy. All commands share one unit, which stays active while
+    an earlier one has children."""
     if work.hazards.ignores_busy_node or not await read_command_blockers(system(work)):
         await free_unit(system(work))
     else:
@@ -106,7 +107,7 @@ async def _make_way(work: NodeWork) -> None:
 
 
 def _as_last_drawn(line: str) -> str:
-    """A progress bar overwrites itself after each carriage return."""
+    """Return a line as a terminal would last show it. A progress bar overwrites itself after each carriage return."""
     return clean_line(line.rstrip("\r").rpartition("\r")[2])
 
 
@@ -153,7 +154,8 @@ class _Follower:
         return "it exited with status 0"
 
     async def _read(self) -> Reading:
-        """A command may restart sshd or the network. While the node does not answer, it is taken to run on."""
+        """Read and log the command's state and its new output. A command may restart sshd or the network. While the
+        node does not answer, it is taken to run on."""
         work = self._work
         try:
             if self._is_released and self._children:
@@ -195,7 +197,7 @@ class _Follower:
 
     async def _hold(self, why: str) -> None:
         work = self._work
-        work.keep(START, True)  # a restarted engine must not go on without the answer
+        work.keep(START, True)  # a restarted engine must not continue without the answer
         danger = "The command may be writing firmware"
         answers = {WAIT: "wait for the command to exit, and then finish this node"}
         if self._children:

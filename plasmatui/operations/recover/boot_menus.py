@@ -31,7 +31,8 @@ _READ_ONLY: Final = {"vfat": "ro", "ext2": "ro", "ext3": "ro,noload", "ext4": "r
 """Mount options by file system. With `ro` alone, Linux would replay a journal (ext4(5), xfs(5))."""
 
 _ENTER_ROOT: Final = ("sh", "-c", f"test ! -e /boot{grub.MENU} || mount --bind /boot/boot /boot")
-"""GRUB's /boot may be a directory of the root file system."""
+"""Mounts the directory `boot` of the mounted file system over /boot. GRUB's /boot may be a directory of the root file
+system."""
 
 _UNMOUNT: Final = ("umount", "/boot")
 

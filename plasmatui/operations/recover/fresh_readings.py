@@ -67,7 +67,7 @@ class Condition:
         down_voters: other voters that are seen to be down, while a group of the node has no leader.
         faults: what monitoring has found and no restart fixes, such as a dead disk.
         unit_faults: what monitoring last said of its units. One that crashes in a loop runs at most moments.
-        why_off: what its BMC says about that, as a sentence; "" if it is not off.
+        why_off: why it is off according to its BMC, as a sentence; "" if it is not off.
         has_worked: a service that fails has worked on the present system, whose data an older one may not read.
     """
 
@@ -96,7 +96,7 @@ class Condition:
 
     @property
     def works(self) -> bool:
-        """Whether its other units run, too. It may still need a part, or fail its next boot."""
+        """Whether it is serving and all its other units run, too. It may still need a part, or fail its next boot."""
         return self.serves and not self.units
 
     @property
@@ -202,7 +202,7 @@ async def observe(node: str, site: Site, *, with_storage: bool = True, stopped_b
 
 
 async def _read_signs_of_life(node: str, site: Site, power: Power) -> None:
-    """Let monitoring know what a node without a login shows."""
+    """Read what a node without a login still shows, and pass that to monitoring."""
     if power is Power.OFF:
         await site.monitoring.read_why_off(node)
     # A cluster that does not answer takes a minute, so it is asked before the signs of life and the boot are read.
@@ -232,8 +232,8 @@ def _names_of_failing(node: str, site: Site, failed: Collection[str], units: Uni
 
 
 def _expected(state: NodeState) -> Expected:
-    """A person who runs `recover` wants the node back, also if they have switched it off. An installer that an
-    operation has booted is nobody's rescue."""
+    """Return the state that `recover` expects of a node. A person who runs `recover` wants the node back, even if they
+    have switched it off. An installer that an operation has booted is nobody's rescue."""
     is_rescue = state.in_rescue and state.finding(IN_INSTALLER) is None and not state.expected.is_changing
     return Expected.RESCUE if is_rescue else Expected.SERVING
 

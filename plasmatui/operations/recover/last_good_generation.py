@@ -2,7 +2,7 @@
 
 The choice is made from the network installer. Typing into the boot menu would need no boot server, but the menu may be
 hidden or on another port, and a key that serial over LAN drops would choose another entry. On a rented server,
-the hoster's rescue system takes the installer's place.
+the provider's rescue system takes the installer's place.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ SETTLE: Final = 300
 """Seconds that the generation gets to become healthy, as in an update."""
 
 SOAK: Final = 15
-"""Seconds that it must stay so. It has run before, so it needs less than a canary."""
+"""Seconds that the generation must stay healthy. It has run before, so it needs less than a canary."""
 
 MAX_ATTEMPTS: Final = 3
 """Generations that one operation tries. Each costs two self-tests."""
@@ -183,7 +183,7 @@ async def netboot_obstacle(node: str, site: Site) -> str:
 
 
 async def netboot_doubt(site: Site) -> str:
-    """Return why a person must allow the network boot, or "". `recover` is ordered to keep the node's data."""
+    """Return why a person must allow the network boot, or "". `recover` is expected to keep the node's data."""
     from plasmatui.operations.power.netboot_check import starts_nixos_installer
 
     inventory = site.inventory()
@@ -314,7 +314,7 @@ async def _boot_next(work: NodeWork, attempt: Attempt) -> Attempt | None:
     except NodeFailedError as error:
         attempt = work.recall(FIRST_STEP, Attempt) or attempt
         failed = (*attempt.failed, choice)
-        # After mere silence it may be running, so it is not restarted again.
+        # If it is merely unreachable it may be running, so it is not restarted again.
         has_stopped = error.id not in _NOT_ITS_FAULT and bool(why_boot_stopped(work.node, work.site))
         if not has_stopped or not choice.others or len(failed) >= MAX_ATTEMPTS:
             raise
@@ -479,7 +479,8 @@ def _choose(work: NodeWork, loader: Loader, attempt: Attempt) -> Choice:
 
 
 async def _require_netboot(work: NodeWork, *, is_allowed: bool) -> bool:
-    """Return whether a person has allowed the network boot, now or for an earlier attempt."""
+    """Check that the node can and may boot from the network. Return whether a person has allowed the network boot, now
+    or for an earlier attempt."""
     if why := await netboot_obstacle(work.node, work.site):
         raise NodeFailedError(NO_HELP, f"{work.node} does not boot, and cannot start the installer either: {why}")
     doubt = await netboot_doubt(work.site)
@@ -495,8 +496,8 @@ async def _require_netboot(work: NodeWork, *, is_allowed: bool) -> bool:
 
 
 async def _boot_from_disk(work: NodeWork) -> None:
-    """The firmware's own order leads to the node's boot loader, while the override "disk" may mean another disk. So
-    that is set only on a BMC that would start the installer again."""
+    """Restart the node into its own boot loader. The firmware's own boot order leads to the node's boot loader, while
+    the override "disk" may mean another disk. So that is set only on a BMC that would start the installer again."""
     if _is_rented(work):
         await provider_rescue.reboot(work)
         return
@@ -538,7 +539,8 @@ async def _check(work: NodeWork, choice: Choice) -> Booted:
 
 
 async def _judge(work: NodeWork, subject: Subject) -> None:
-    """Nothing is known of its health before, so every service and the site's own checks must pass.
+    """Wait until the node is healthy. Nothing is known of its health before, so every service and the site's own checks
+    must pass.
 
     Another unit that fails is no reason to keep a default that does not boot. Monitoring reports that unit.
     """

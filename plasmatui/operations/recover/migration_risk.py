@@ -25,7 +25,7 @@ _DECODER: Final = msgspec.msgpack.Decoder(_Worked)
 
 
 def note_working(state: NodeState, services: Collection[str], memory: Memory) -> None:
-    """Note services that answer well now."""
+    """Note services that are healthy now."""
     system = state.facts.system
     if system is None or not system.running:
         return

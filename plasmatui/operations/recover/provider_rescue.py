@@ -1,6 +1,6 @@
-"""The rescue system of a rented server's hoster. For `recover`, it takes the place of our network installer.
+"""The rescue system of a rented server's provider. For `recover`, it takes the place of our network installer.
 
-A person starts it in the hoster's panel. Its host key is another than the server's, so only a person can trust it, and
+A person starts it in the provider's panel. Its host key differs from the server's, so only a person can trust it, and
 only for one operation. The key of the installed system stays known.
 """
 
@@ -83,7 +83,8 @@ def steps(node: str) -> tuple[Step, ...]:
 
 
 async def enter(work: NodeWork) -> None:
-    """Run the `steps`. Raises NodeFailedError, NodeLeftError or CommandError."""
+    """Let a person trust the rescue system, and check it; see `steps`. Raises NodeFailedError, NodeLeftError or
+    CommandError."""
     await work.remember("trust-rescue", lambda: _trust(work), str)
     await work.look("check-rescue", lambda: _check(work))
 

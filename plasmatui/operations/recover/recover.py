@@ -67,11 +67,11 @@ ENOUGH = 5
 
 PACE = 2.0
 DIAGNOSE_LIMIT = 120.0
-"""Seconds. A silent rented server lets four SSH attempts of 15 s each run out."""
+"""Seconds for a diagnosis. An unreachable rented server lets four SSH attempts of 15 s each run out."""
 RESTART_LIMIT = 300.0
 
 QUIET_WAITS = 2
-"""How often a node is waited for. One that gives a sign during the first wait gets its whole time again."""
+"""How often a node is waited for. One that shows a sign of life during the first wait gets its whole time again."""
 
 _OF_RUNNING_SYSTEM = frozenset((Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK))
 _FIRST_STEPS = {
@@ -201,7 +201,7 @@ def _described(node: str, site: Site, action: PowerAction) -> str:
 
 
 async def look(order: RecoverOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan what is wrong with the node and what would be tried first. Leave out healthy nodes."""
+    """Add to each plan what is wrong with the node and what would be tried first. Skip healthy nodes."""
     return order, tuple(await asyncio.gather(*(_look(order, plan, site) for plan in plans)))
 
 
@@ -232,7 +232,7 @@ async def _look(order: RecoverOrder, plan: NodePlan, site: Site) -> NodePlan:
 
 
 def _outlook(node: str, now: Condition, repairs: list[Repair]) -> tuple[str, ...]:
-    """Return the first act, and the largest one that may follow."""
+    """Return the lines that name the first action, and the largest one that may follow."""
     if not repairs:
         return (f"nothing can be done: {_by_hand(node, now)}",)
     first = f"suggested: {_describe(repairs[0], now)}"
@@ -268,7 +268,8 @@ async def _about_last_good(node: str, site: Site) -> str:
 
 
 def _new_hardware(node: str, site: Site, now: Condition) -> str:
-    """Return the way back for a silent node. From outside, a new card looks like any other dead network."""
+    """Return how to bring back an unreachable node that may have new hardware, or "". From outside, a new NIC looks
+    like any other dead network."""
     has_dead_network = now.cause in (Cause.SILENT, Cause.NEVER_SEEN, Cause.OUT_OF_REACH, Cause.BOOTING)
     has_dead_network |= now.evidence.is_off
     has_dead_network |= now.cause is Cause.LOGIN and not now.evidence.signs.answers
@@ -360,7 +361,8 @@ async def _observe_past_restart(work: NodeWork, *, needs_stopped_boot: bool = Fa
 
 
 def _next_repair(now: Condition, tried: set[Repair], *, was_down: bool) -> Repair | None:
-    """A repair of power or boot ends when the system runs. Its services may only be slow."""
+    """Return the repair to try next, or None. A repair of power or boot ends when the system runs. Its services may
+    only be slow."""
     return now.untried_repair(tried | _OF_RUNNING_SYSTEM if was_down and now.accepts_login else tried)
 
 
@@ -424,7 +426,8 @@ async def _tried(
 
 
 async def _may_restart(work: NodeWork) -> bool:
-    """Whether a node without a login is seen to be dead, or has alone given no sign for as long as a self-test."""
+    """Whether a node without a login is confirmed to be down, or has alone shown no sign of life for as long as a
+    self-test takes."""
     if await is_seen_down(work.node, work.site):
         return True
     return work.site.monitoring.quiet_for(work.node) >= SILENCE
@@ -453,7 +456,8 @@ async def _repaired(work: NodeWork, order: RecoverOrder, repair: Repair, now: Co
 
 
 def _units_to_start(order: RecoverOrder, now: Condition) -> tuple[str, ...]:
-    """As the step for a failed service, `--no-reboot` repeats no job that has failed beside it."""
+    """Return the units to start. Like the step for a failed service, `--no-reboot` repeats no job that has failed
+    beside that service."""
     return now.units if order.reboots else now.evidence.units_down.of_services or now.units
 
 
@@ -518,8 +522,8 @@ async def _leave_installer(work: NodeWork) -> None:
 
 
 async def _wait_out_silence(work: NodeWork) -> Signs:
-    """Wait until the node answers, is dead, or has been silent for long enough. If a person restarts it meanwhile,
-    its new self-test gets the whole time again.
+    """Wait until the node answers, is dead, or has shown no sign of life for long enough. If a person restarts it
+    meanwhile, its new self-test gets the whole time again.
 
     Raises:
         NodeFailedError: "not-recovered": a person has switched it off.
@@ -529,7 +533,7 @@ async def _wait_out_silence(work: NodeWork) -> Signs:
         interruptions, waits = work.interruptions, waits + 1
         silence = SILENCE - work.site.monitoring.quiet_for(work.node)
         signs = await work.look("wait-silence", partial(wait_for_life, work, 0.0, silence))
-        await work.check_plan()  # waits for the end of a power order that has cut in
+        await work.check_plan()  # waits for the end of a power command that has cut in
         if work.interruptions == interruptions:
             has_given_sign = signs.life is Life.SILENT and work.site.monitoring.quiet_for(work.node) < SILENCE
             if not has_given_sign or waits >= QUIET_WAITS:

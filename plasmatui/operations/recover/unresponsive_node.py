@@ -26,8 +26,8 @@ from plasmatui.operations.runner.timeouts import CYCLE_LIMIT
 from plasmatui.remote.answers import until_answered
 
 SILENCE: Final = 900.0
-"""Seconds without any sign after which a machine is no longer taken to be in its self-test. Servers with much memory
-train it for ten minutes and more, and print nothing meanwhile."""
+"""Seconds without any sign of life after which a machine is no longer taken to be in its self-test. Servers with much
+memory train it for ten minutes and more, and print nothing meanwhile."""
 
 SHUTDOWN_TIMEOUT: Final = 300.0
 """Seconds for an orderly shutdown: systemd waits 90 s for each unit that does not stop (DefaultTimeoutStopSec)."""
@@ -41,7 +41,7 @@ class Life(Enum):
 
     ANSWERS = "answers"
     LOCKED = "locked"
-    """sshd refuses our login, or the way to the node is broken on our side. A restart would mend neither."""
+    """sshd refuses our login, or the way to the node is broken on our side. A restart would fix neither."""
 
     RUNS = "runs"
     """Its system runs, but not its SSH."""
@@ -111,7 +111,7 @@ async def wait_for_life(work: NodeWork, patience: float, silence: float) -> Sign
     """Wait until the node answers on SSH or is known to be dead, and return the last signs.
 
     Args:
-        patience: seconds to wait for a node that lives, such as one whose timer will bring its old system back.
+        patience: seconds to wait for a node that is alive, such as one whose timer will bring its old system back.
         silence: seconds to wait for one that shows nothing.
 
     Raises: as `wait_for_system`, for a node that asks for the passphrase of its disk.
@@ -159,7 +159,7 @@ async def restart_for_rollback(
 
     Raises:
         NotNeededError: the node has changed while the step waited.
-        NodeFailedError: "ssh-lost": its silence does not show that it needs a restart.
+        NodeFailedError: "ssh-lost": being unreachable does not show that it needs a restart.
     """
 
     async def why_not() -> str:
@@ -177,17 +177,18 @@ async def restart_for_rollback(
 
 
 def may_be_booting(state: NodeState) -> bool:
-    """A boot may also have begun unseen, if the console was opened only after the last login."""
+    """Whether the node may be in a boot that has not finished. A boot may also have begun unseen, if the console was
+    opened only after the last login."""
     last_login = state.facts.system.at if state.facts.system is not None else 0.0
     return state.console.since > last_login or (state.stage is not None and state.stage.outcome != "healthy")
 
 
 async def restart_by_bmc(work: NodeWork, signs: Signs) -> None:
     """Boot a node that does not answer. Unless it is known to be dead, its power button is pressed first. Only a node
-    that has been silent and ignores the button as well loses its power.
+    that has been unresponsive and ignores the button as well loses its power.
 
     Raises:
-        NodeFailedError: "ssh-lost": it lives, and did not shut down.
+        NodeFailedError: "ssh-lost": it is alive, and did not shut down.
         BmcError: the BMC refuses, or does not answer.
     """
     controller = work.controller()

@@ -65,7 +65,7 @@ from plasmatui.operations.update.trial_state import observe_own, on_trial, overt
 from plasmatui.remote.batch import Required, ask_batch
 
 PATIENCE = 60.0
-"""Seconds to wait for SSH of a node that lives and has no rollback timer. A restart of the network may need a new
+"""Seconds to wait for SSH of a node that is alive and has no rollback timer. A restart of the network may need a new
 lease, and DHCP clients repeat their request after 4, 8, 16 and 32 s (RFC 2131, 4.1)."""
 
 LOADER_FAILED = "bootloader-failed"
@@ -99,7 +99,7 @@ self-tests differ in length."""
 
 
 class Reason(msgspec.Struct, frozen=True):
-    """Why a node goes back: the id and the message of an error. `untried`: it is none of the new system's doing.
+    """Why a node is rolled back: the id and the message of an error. `untried`: it is none of the new system's doing.
 
     `faults`: those that have failed the health gate. `earlier_mark`: that of the new system before this change.
     """
@@ -277,7 +277,7 @@ async def _facts_if_reached(work: NodeWork) -> SystemFacts | None:
 
 
 async def _with_hindsight(work: NodeWork, change: Change, reason: Reason) -> Reason:
-    """Return the reason now that the node answers. A machine that has crashed is only silent at first."""
+    """Return the reason now that the node answers. A machine that has crashed is merely unreachable at first."""
     if reason.untried:
         return reason
     if work.history.begun("power-cycle"):
@@ -293,7 +293,7 @@ async def _with_hindsight(work: NodeWork, change: Change, reason: Reason) -> Rea
 
 
 async def _left_out(work: NodeWork, change: Change, reason: Reason, error: NodeFailedError) -> LeftOutError:
-    """Return the error of a node whose way back has ended with `error`, and record what it runs."""
+    """Return the error of a node whose rollback has ended with `error`, and record what it runs."""
     facts, old = await _facts_if_reached(work), f"generation {change.old.number}"
     if facts is not None and change.is_overtaken(facts):
         work.update(after="somebody else's system")
@@ -329,7 +329,7 @@ def _has_failed(work: NodeWork, step: str) -> bool:
 
 
 async def _unless_power_was_cut(work: NodeWork, reason: Reason, *, was_off: bool) -> Reason:
-    """Return a power cut as the reason if the node went down without an order, and other nodes did so with it."""
+    """Return a power cut as the reason if the node went down without a command, and other nodes did so with it."""
     went_down = was_off or reason.id in (RESET, POWER_CUT) or _has_failed(work, "check-system")
     if reason.untried or not went_down:
         return reason
@@ -348,7 +348,8 @@ async def _unless_power_was_cut(work: NodeWork, reason: Reason, *, was_off: bool
 
 
 def _unless_locked_up(work: NodeWork, reason: Reason, lock_up: MachineFault | None) -> Reason:
-    """Name a lock-up in place of the silence that it has caused. A health gate fails before monitoring shows it."""
+    """Return a lock-up as the reason, in place of the lost contact that it has caused. A health gate fails before
+    monitoring shows it."""
     if lock_up is None or not may_have_lost_machine(reason.id):
         return reason
     reason = msgspec.structs.replace(reason, message=lock_up.message)
@@ -387,7 +388,8 @@ async def _reach(work: NodeWork, change: Change) -> _Found:
 
 
 async def _cycled(work: NodeWork) -> bool:
-    """Whether the power was cycled before the engine restarted. A boot that began after the order shows that it was."""
+    """Whether the power was cycled before the engine restarted. A boot that began after the command shows that it
+    was."""
     return boot_after(work, "power-cycle") is not None
 
 
@@ -411,7 +413,7 @@ async def _restore(work: NodeWork, change: Change, reason: Reason) -> None:
 
 
 def _rejects(change: Change, cause: str) -> bool:
-    """Whether an error speaks against the new system. One that did not help an unhealthy node need not be broken."""
+    """Whether an error counts against the new system. One that did not help an unhealthy node need not be broken."""
     return cause not in ("", NO_HELP, *_NOT_THE_SYSTEMS_FAULT) and change.new.system != change.old.default
 
 

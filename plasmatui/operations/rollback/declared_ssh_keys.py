@@ -21,7 +21,7 @@ MAX_NAMED: Final = 3
 
 
 async def key_notes(node: str, site: Site, running: str, earlier: str) -> list[str]:
-    """Return the warnings for a node that goes back to the system `earlier`. Raises `CommandError`."""
+    """Return the warnings for a node that rolls back to the system `earlier`. Raises `CommandError`."""
     from plasmatui.certs.sshkeys import public_half  # cryptography would slow the engine's start
 
     host, notes = site.hosts().system(node), []

@@ -19,7 +19,7 @@ ASK_TIMEOUT: Final = 10.0
 
 
 async def fellow_victims(work: NodeWork, since: float) -> list[str]:
-    """Return nodes that went off or restarted after `since` (Unix seconds) without an order. Nodes that have got the
+    """Return nodes that went off or restarted after `since` (Unix seconds) without a command. Nodes that have got the
     new system prove nothing: it may crash them all."""
     changed = {*work.turns.before(work.node), *work.turns.together(work.node)}
     others = [node for node in work.site.inventory().nodes if node not in changed and _is_left_alone(work, node, since)]

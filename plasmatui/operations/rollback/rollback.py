@@ -44,7 +44,7 @@ _MARKS = {
 
 
 class Chosen(msgspec.Struct, frozen=True):
-    """The generation that a node goes back to; see `Target`."""
+    """The generation that a node rolls back to; see `Target`."""
 
     number: int
     system: str
@@ -55,7 +55,7 @@ class Chosen(msgspec.Struct, frozen=True):
 
 
 def _method(order: RollbackOrder, node: str, *, soaks: bool = True) -> Method:
-    """Return how a node is rolled back. An unhealthy one is drained only for a reboot, and not kept under watch."""
+    """Return how a node is rolled back. An unhealthy one is drained only for a reboot, and has no soak time."""
     unhealthy = node in order.unhealthy
     return Method(
         (RebootRule.INSTEAD if order.next_boot else RebootRule.AUTO) if order.reboot else RebootRule.NEVER,
@@ -93,7 +93,7 @@ def _waves(order: RollbackOrder, nodes: tuple[str, ...], site: Site) -> Waves:
 
 
 async def look(order: RollbackOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan the generation that the node would go back to, whether it is unhealthy, and its turn."""
+    """Add to each plan the generation that the node would roll back to, whether it is unhealthy, and its turn."""
     stored = _targets(order)
     looked = await asyncio.gather(*(_look(order, plan, stored.get(plan.node), site) for plan in plans))
     order = msgspec.structs.replace(
@@ -190,7 +190,7 @@ async def remember_target(work: NodeWork, number: int = 0, stored: RollbackTarge
 
 
 async def _chosen_by_version_020(work: NodeWork) -> int:
-    """Return the generation to which that version has pointed the profile, once its activation or reboot is over."""
+    """Return the generation to which version 0.2.0 has pointed the profile, once its activation or reboot is over."""
     await system(work).wait_up(BACK_LIMIT, on_try=lambda each: work.log_attempt(each.reason))
     await ended(work, f"plasmatui-rollback-{work.mark}.service")
     return (await observe_nixos(work.node, work.site)).generation

@@ -51,7 +51,7 @@ async def turn(work: NodeWork, *, begun: bool = False) -> AsyncIterator[None]:
     """Run the step `WAIT`, and then the block, which makes the change and proves it.
 
     Args:
-        begun: the change was begun before the engine restarted, so it is finished at once.
+        begun: the change was started before the engine restarted, so it is finished at once.
 
     Raises:
         NodeLeftError: the change has failed on another node.

@@ -1,4 +1,4 @@
-"""Tells a node that is seen to be down from one that is merely unreachable, and may still serve."""
+"""Distinguishes a node that is known to be down from one that is merely unreachable, and may still serve."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ RESET_LOOP: Final = 900.0
 
 
 async def is_seen_down(node: str, site: Site) -> bool:
-    """Whether there is evidence that the node's system does not run. Silence is none."""
+    """Whether there is evidence that the node's system is not running. Being unreachable is no evidence."""
     state = site.state(node)
     if state.power.value is Power.OFF or state.runs_installer or state.signs.is_locked_up:
         return True

@@ -1,4 +1,5 @@
-"""People often look around on a console before they run a command. That typing must not block their command."""
+"""Keeps a person's own console typing from blocking their command. People often look around on a console before they
+run one."""
 
 from __future__ import annotations
 

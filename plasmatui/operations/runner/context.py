@@ -24,7 +24,7 @@ class OperationContext:
         one_at_a_time: for steps that the nodes take one after the other, although they have no turns.
         keep: saves the node's record in the operation's record. show: the same, for changes that need not be saved.
         peers: all nodes of the operation. again: it retries nodes that failed in another operation.
-        origin: where the order came from. break_lock: an admin ignores the locks that the plan named.
+        origin: where the request came from. break_lock: an admin ignores the locks that the plan named.
         pace: how fast the operation runs. turns: which nodes may start now, where nodes take turns.
         intent: awaited before a step starts, so that the step is in the journal first.
         gate: awaited before a step starts; blocks while the operation is held. held: whether it is held.

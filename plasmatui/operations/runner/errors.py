@@ -26,7 +26,7 @@ LEAVE = {STOP: "leave the node as it is"}
 class NodeFailedError(Exception):
     """The node's part failed. `id` is for programs, `message` for people; the evidence lines show the cause.
 
-    `remedy`: what to do, where more is known than the catalogue says about `id`.
+    `remedy` says what to do, where more is known than the catalogue says about `id`.
     """
 
     def __init__(
@@ -65,7 +65,8 @@ def failed(node: str, failure: Failure) -> NodeFailedError:
 async def explained(
     node: str, code: int | None, output: bytes | str, stage: Stage | Place | None = None
 ) -> NodeFailedError:
-    """Same as `failed`, from exit code and output. Runs in a thread, because parsing a long output takes time."""
+    """Return the error for a nix program that failed on a node, given its exit code and output. Runs in a thread,
+    because parsing a long output takes time."""
     from plasmatui.nix.failures import explain  # its rules are loaded when something fails
 
     return failed(node, await asyncio.to_thread(explain, code, output, stage))

@@ -29,7 +29,8 @@ async def plan_notes(order: Order, nodes: Collection[str], site: Site) -> list[s
 async def firewall_notes(
     site: Site, nodes: Collection[str], running: Collection[str], host_of: Callable[[str], Host]
 ) -> list[str]:
-    """The `running` nodes are asked where this host comes from. For the others, its own routes must do."""
+    """Return warnings about lockouts and missing rules in the generated firewall. The `running` nodes are asked which
+    address this host connects from. For the others, this host's own routes must do."""
     inventory = site.inventory()
     firewall = await asyncio.to_thread(generated_firewall, inventory)
     if firewall is None:

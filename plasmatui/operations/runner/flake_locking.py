@@ -26,7 +26,7 @@ from plasmatui.operations.runner.flake_regeneration import refresh_flake, unsett
 from plasmatui.operations.runner.site_access import Site
 
 ISSUED: Final = "flake:"
-"""Journal key prefix, before a digest: this engine made that lock. An order comes from a client, and may not name
+"""Journal key prefix, before a digest: this engine made that lock. A request comes from a client, and may not name
 another source than the inventory does."""
 
 _KEY_FIELDS: Final = ("reference", "revision", "dirty", "path", "directory")
@@ -50,8 +50,8 @@ def builds(order: Order) -> bool:
 
 
 async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Order, str]:
-    """Return the order with its flake as it is now. Also return a note if that was generated again, or cannot be
-    locked. Raises EditConflictError."""
+    """Return the order with its flake locked as it is now. Also return a note if the flake was regenerated, or cannot
+    be locked. Raises EditConflictError."""
     if not builds(order):
         return order, ""
     inventory = site.inventory()
@@ -128,7 +128,7 @@ def with_flake(order: Order, flake: LockedFlake | None) -> Order:
 
 
 def is_foreign(order: Order, site: Site) -> bool:
-    """Whether the order has a lock that this engine did not make of the flake that the inventory names now."""
+    """Whether the order has a flake lock that this engine did not make from the flake that the inventory names now."""
     flake = flake_of(order)
     return flake is not None and not site.memory.get(_key(flake, site))
 
@@ -214,7 +214,8 @@ async def _kept_as_checkout(flake: LockedFlake, site: Site) -> LockedFlake:
 
 
 async def as_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> bool:
-    """Let a copy of a flake in git know its revision, as `self.dirtyRev`. Return whether nix accepts that."""
+    """Turn a copy of a flake into a git checkout, so that it knows its revision as `self.dirtyRev`. Return whether nix
+    accepts that."""
     from plasmatui.nix import checkouts
 
     original = inventory.flake_directory

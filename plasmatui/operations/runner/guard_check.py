@@ -1,6 +1,6 @@
 """Asks the quorum guard right before each disruptive step.
 
-An earlier answer does not count, because hours may lie between two steps. If a refusal can resolve itself, the step
+An earlier answer does not count, because hours may pass between two steps. If a refusal can resolve itself, the step
 waits for that, and the record shows the reason.
 """
 
@@ -16,14 +16,14 @@ from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.interfaces import Ends, Guard
 
 LONG: Final = 600.0
-"""Seconds. During a step that may take longer, the raft group may change: later steps then wait instead of being
-refused."""
+"""Seconds from which a step counts as long. The raft group may change during such a step, so later steps wait instead
+of being refused."""
 
 PATIENCE: Final = 900.0
 """Seconds to wait for a lost voter to come back before giving up: a server may need that long to boot."""
 
 STOPPED_PATIENCE: Final = 20.0
-"""Same as `PATIENCE`, but while the operation has stopped a service of the node, which its group misses."""
+"""Seconds to wait for a lost voter while the operation has stopped a service of the node, which its group misses."""
 
 PACE: Final = 2.0
 """Seconds between two requests to the guard."""
@@ -37,7 +37,7 @@ class GuardCheck:
     """Asks the guard before each of one node's steps.
 
     Args:
-        taken: the node was already disturbed, and the guard counts it as lost.
+        taken: the node was already disrupted, and the guard counts it as lost.
         gate: blocks while the operation is held. must_finish: whether the node's part must be finished even then.
         say: called with the reason for waiting, and with "" when the wait is over.
     """
@@ -72,8 +72,8 @@ class GuardCheck:
 
     @contextlib.asynccontextmanager
     async def watched(self, limit: float, say: Callable[[str], None]) -> AsyncIterator[None]:
-        """Report while a long step runs on a disturbed node if its raft groups cannot do without it; report "" when
-        they can again. `limit`: seconds that the step may take."""
+        """While a long step runs on a disrupted node, report if its raft groups cannot do without it, and report ""
+        when they can again. `limit` is the seconds that the step may take."""
         if limit < LONG or not self._taken:
             yield
             return
@@ -94,7 +94,7 @@ class GuardCheck:
                 shown = risk
 
     async def ask(self, patience: float, *, restores: bool = False, step: Step | None = None) -> str:
-        """Wait until the node may be disturbed. Return "", or the reason for a refusal. For the rest, see
+        """Wait until the node may be disrupted. Return "", or the reason for a refusal. For the rest, see
         `Guard.enter`."""
         loop = asyncio.get_running_loop()
         begin = loop.time()

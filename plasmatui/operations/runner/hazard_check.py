@@ -1,4 +1,5 @@
-"""Asks for the reasons against a node's steps (`model/hazards.py`): for its plan, and directly before each step."""
+"""Checks for the hazards that block a node's steps (`model/hazards.py`): for its plan, and directly before each
+step."""
 
 from __future__ import annotations
 
@@ -49,7 +50,7 @@ INTERVAL: Final = 10.0
 READ_TIMEOUT: Final = 20.0
 
 CONVERGENCE: Final = 60.0
-"""Seconds for which a reason must stay away before a held step goes on. After an outage, spanning tree may block the
+"""Seconds for which a hazard must stay away before a held step continues. After an outage, spanning tree may block the
 node's own port for 50 s longer than those of its neighbours (IEEE 802.1D)."""
 
 _END_BY_THEMSELVES: Final = (HazardKind.BUSY, HazardKind.SHARED_OUTAGE, HazardKind.CONSOLE_IN_USE)
@@ -87,13 +88,14 @@ def _has_just_logged_in(state: NodeState) -> bool:
 
 
 def _needs_idle_node(step: Step) -> bool:
-    """A user's command may run the package manager, so it waits like a reboot, even if none follows."""
+    """Whether a step must wait for a busy node. A user's command may run the package manager, so it waits like a
+    reboot, even if none follows."""
     is_command = step.phase is Phase.RUN and step.effect is Effect.INTERRUPTS
     return is_command or (step.effect is Effect.STOPS_MACHINE and step.case is None)
 
 
 async def with_hazards(plans: Sequence[NodePlan], kind: Kind, site: Site) -> tuple[NodePlan, ...]:
-    """Return plans whose notes name the reasons against their steps."""
+    """Return the plans with notes that name the hazards of their steps."""
     return tuple(await asyncio.gather(*(_with_hazards(plan, kind, site) for plan in plans)))
 
 
@@ -109,7 +111,7 @@ async def _with_hazards(plan: NodePlan, kind: Kind, site: Site) -> NodePlan:
     state = site.state(plan.node)
     hazards = hazards_of(effects, state, site.failed(), blockers=blockers)
     is_wiped = Effect.DESTROYS in effects
-    # Who gives a command for a node that is off or in a rescue means to end that.
+    # Whoever runs a command on a node that is off or in a rescue means to end that.
     named = [each for each in hazards if each.kind is not HazardKind.TAKEN_OUT and not (is_wiped and each.is_lasting)]
     notes = [each.text for each in named]
     if blockers and all(each.kind is not BlockerKind.COMMAND for each in blockers):  # no override skips that
@@ -140,8 +142,8 @@ class HeldWork(RolloutWork, Protocol):
 
 
 class HazardCheck:
-    """Holds the steps of one node. A rollout, and a step that the operation decides by itself, hold for every reason
-    that the plan has not named. Any other step waits only for a busy node.
+    """Holds the steps of one node. A rollout, and a step that the operation decides by itself, are held for every
+    hazard that the plan has not named. Any other step waits only for a busy node.
 
     Attributes:
         has_stopped_for_lost_storage: the node lost storage after its plan, and nobody has answered "continue".
@@ -185,7 +187,8 @@ class HazardCheck:
             was_held = True
 
     def _skip_if_storage_is_lost(self, hazards: Iterable[Hazard]) -> None:
-        """Nobody reads the plan of a nightly rollout, so it has not accepted this. A retry names no node either."""
+        """Skip a node with lost storage in an unattended rollout. Nobody reads the plan of a nightly rollout, so it has
+        not accepted this. A retry names no node either."""
         node, context = self._work.node, self._context
         traits, state = traits_of(context.contract.order), self._work.site.state(node)
         is_named_alone = len(context.peers) == 1 and not context.again
@@ -201,12 +204,12 @@ class HazardCheck:
         raise NodeFailedError(error, f"{why} It was skipped. To include it anyway, run the command for {node} alone")
 
     def _named(self) -> tuple[str, ...] | None:
-        """Return the kinds of the reasons that the plan has named. None if it has not recorded them."""
+        """Return the kinds of the hazards that the plan has named. None if it has not recorded them."""
         basis = self._work.record.basis
         return None if basis is None else basis.hazards
 
     async def before(self, step: Step, ahead: Collection[Step], *, is_untouched: bool) -> None:
-        """Return when nothing speaks against a step, or a person has accepted what does.
+        """Return when no hazard blocks a step, or a person has accepted those that do.
 
         Args:
             ahead: all steps of the node. It is not drained for a reboot that would have to wait.
@@ -283,13 +286,14 @@ class HazardCheck:
         return tuple(each for each in open_ if self._holds_own_decision(each, is_untouched=is_untouched))
 
     def _was_interrupted(self, step: Step) -> bool:
-        """An earlier engine may have ended between the "off" and the "on" of this step's restart."""
+        """Whether an earlier run left the step without a certain result. An earlier engine may have ended between the
+        "off" and the "on" of this step's restart."""
         earlier = self._work.history.before(step.id)
         return earlier is not None and earlier.result in (None, StepResult.UNCERTAIN)
 
     async def _read_blockers(self) -> bool:
-        """Return whether the node has answered. Its last answer stands until it is seen to be down, since an upgrade
-        may restart sshd or the network."""
+        """Ask the node whether it is busy, and return whether it has answered. Its last answer stands until it is seen
+        to be down, since an upgrade may restart sshd or the network."""
         node, site = self._work.node, self._work.site
         answer = await blockers_of(node, site)
         if answer is not None:
@@ -318,12 +322,14 @@ class HazardCheck:
         return 0.0 if typist is None else typist.typed_at
 
     def _may_run_typed_command(self, typed_at: float) -> bool:
-        """A person who has left a console may have started a long repair there."""
+        """Whether a command that was typed on the console may still be running. A person who has left a console may
+        have started a long repair there."""
         is_recent = abs(time.time() - typed_at) < TYPING_TIMEOUT
         return bool(typed_at) and (is_recent or self._work.site.state(self._work.node).signs.console_moves)
 
     async def _is_cut_off(self) -> bool:
-        """Whether a silent node may only be behind a dead switch. What it shows of itself counts for more."""
+        """Whether an unreachable node may only be behind a dead switch. Evidence from the node itself counts for
+        more."""
         node, site = self._work.node, self._work.site
         return not await is_seen_down(node, site) and await site.monitoring.have_others_fallen_silent(node)
 

@@ -26,7 +26,7 @@ class Machines(Protocol):
     """The nodes and their BMCs."""
 
     def controller(self, node: str, by: str = "") -> Controller:
-        """Return the node's controller. Power changes are recorded as ordered by `by`. Raises `BmcError` without a
+        """Return the node's controller. Power changes are recorded as requested by `by`. Raises `BmcError` without a
         BMC."""
 
     def own_session(self, node: str, password: Secret | None = None) -> Controller:
@@ -36,13 +36,13 @@ class Machines(Protocol):
         """Keep the engine from polling the node's BMC, and so from logging in to it, within the block."""
 
     def unusable(self, node: str) -> Problem | None:
-        """Return why an order to `node` cannot work (no BMC, access refused), or None if it is worth a try."""
+        """Return why a BMC command for `node` cannot work (no BMC, access refused), or None if it is worth a try."""
 
     def retry(self, node: str) -> None:
         """Retry the node's BMC now, even if it is in back-off or refused the login. Raises `BmcError` without a BMC."""
 
     def describe(self, node: str, action: PowerAction | BootDevice | str) -> str:
-        """Return the exact call that an order makes, for a plan."""
+        """Return the exact BMC call that an action makes, for a plan."""
 
     async def wait_power(self, node: str, wanted: Power, limit: float) -> bool:
         """Whether the BMC reports `wanted` within `limit` seconds. Raises `BmcError` if it cannot be queried."""
@@ -61,7 +61,7 @@ class Ledger(Protocol):
         """Save an operation's header and send it to the clients. If `record` has nodes, they are all of its rows."""
 
     def row(self, number: int, index: int, row: NodeRecord) -> None:
-        """The same for one node, whose place in the operation is `index`."""
+        """Save one node's row and send it to the clients. `index` is its position in the operation."""
 
     def progress(self, number: int, row: NodeRecord) -> None:
         """Send a step's progress to the clients. It need not be saved."""
@@ -84,10 +84,10 @@ class Ledger(Protocol):
         before: str = "",
         after: str = "",
     ) -> None:
-        """Write to the audit log who ordered something, or its result."""
+        """Write to the audit log who requested something, or its result."""
 
     def standing(self, node: str) -> str:
-        """Return a node's lifecycle and flags in words, to show what an order changed."""
+        """Return a node's lifecycle and flags in words, to show what an operation changed."""
 
     def usual(self, word: str, step: str) -> float:
         """Return how many seconds a step of such an operation usually takes, 0 if unknown."""
@@ -137,17 +137,19 @@ class Monitoring(Protocol):
         """Note a login that an operation has tried. See `LifeSigns`."""
 
     def login_worked(self, node: str) -> None:
-        """The same for one that has worked."""
+        """Note that an operation has logged in to a node. See `LifeSigns`."""
 
     def quiet_for(self, node: str) -> float:
         """Return for how many seconds a node has shown no sign of life."""
 
     async def have_others_fallen_silent(self, node: str) -> bool:
-        """Log in to some of a silent node's neighbours. Return whether nodes have lost their logins along with it."""
+        """Log in to some of an unreachable node's neighbours. Return whether nodes have lost their logins along with
+        it."""
 
 
 class NoMonitoring:
-    """For a site that nothing monitors. No node of it is ever known to have been quiet."""
+    """`Monitoring` for a site that nothing monitors. None of its nodes is ever known to have been without a sign of
+    life."""
 
     async def read_system(self, node: str) -> None:
         return None
@@ -192,7 +194,7 @@ class Boots(Protocol):
         """Return the names, such as ttyS1, that the installer printed on the console in the current boot."""
 
     def unfollowed_offers(self, since: float, own_address: str) -> list[BootOffer]:
-        """Return the DHCP offers to booting cards since a time, after which no machine has asked for a file."""
+        """Return the DHCP offers to booting NICs since a time, after which no machine has asked for a file."""
 
     def address(self, node: str) -> str:
         """Return the IPv4 address that the machine had last in its current boot, "" if none was seen."""
@@ -220,39 +222,40 @@ class Depth(Enum):
     """How hard to find out which machine a node is."""
 
     GLANCE = "glance"
-    """The order may be an emergency: only a system whose services answer is waited for."""
+    """The operation may be an emergency: only a system whose services answer is waited for."""
 
     BMC = "bmc"
-    """The order goes to the BMC: its system is asked only until it has confirmed the BMC once."""
+    """The operation uses the BMC: the node's system is asked only until it has confirmed the BMC once."""
 
     SSH = "ssh"
-    """The order goes to the system, which is asked now."""
+    """The operation uses the node's system, which is asked now."""
 
     FULL = "full"
-    """The order destroys data: BMC and system are asked, also for the serial number."""
+    """The operation destroys data: BMC and system are asked, also for the serial number."""
 
 
 class Identities(Protocol):
     """Which machine each node is; see `model.identity`."""
 
     async def survey(self, nodes: Collection[str], depth: Depth, among: int) -> None:
-        """Read what is missing, for a few seconds at most. `among`: number of nodes of the whole order."""
+        """Read what is missing, for a few seconds at most. `among`: number of nodes of the whole operation."""
 
     async def reread_bmc(self, node: str, since: float) -> None:
         """Ask a BMC which machine it has, unless it has said so after the monotonic time `since`, or never did. Its
         address may lead to another one by now."""
 
     def protocol(self, node: str) -> str:
-        """Return by which protocol the BMC's mark was read."""
+        """Return by which protocol the BMC's hardware id was read."""
 
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
-        """See `identity.contradictions`."""
+        """Return the evidence that a node is not the machine that the inventory means. See
+        `identity.contradictions`."""
 
     def is_own_host(self, node: str) -> bool:
-        """See `identity.is_own_host`."""
+        """Whether the engine itself runs on the node. See `identity.is_own_host`."""
 
     def describe(self, node: str) -> tuple[str, str]:
-        """See `identity.machine_and_proof`."""
+        """Return in words which machine a node is, and what proves it. See `identity.machine_and_proof`."""
 
     def marks(self, node: str) -> tuple[str, str]:
         """Return the UUIDs that the node's BMC and system report, "" if unknown."""
@@ -323,7 +326,7 @@ class Ends(Enum):
 
 @dataclass(frozen=True)
 class Refusal:
-    """Why a node must not be disturbed now.
+    """Why a node must not be disrupted now.
 
     Attributes:
         text: the reason, with member counts. risk: the same in a few words, for the progress line.
@@ -335,7 +338,8 @@ class Refusal:
 
 
 class Judgement(NamedTuple):
-    """What a guard says of a plan. `refused`: why no node at all may go, with the way to override it; or ""."""
+    """A guard's verdict on a plan. `refused` says why no node at all may start, and how to override that; or it is
+    ""."""
 
     refused: str = ""
     notes: tuple[str, ...] = ()
@@ -346,8 +350,8 @@ class Guard(Protocol):
     """Refuses steps that would take a raft group below its majority, or that a workload cannot bear."""
 
     async def ask_workloads(self, nodes: frozenset[str], steps: Collection[Step], *, together: bool) -> Judgement:
-        """Same as `look`, for Kubernetes, Slurm and Ceph. `steps`: the disruptive ones. `together`: the
-        nodes do not take turns."""
+        """Return for a plan which nodes Kubernetes, Slurm and Ceph would refuse now, and what was seen. `steps` are the
+        disruptive ones. `together` means that the nodes do not take turns."""
 
     async def look(
         self, nodes: Collection[str], absence: Absence = Absence.AWAY, *, stay_out: bool = False
@@ -371,7 +375,7 @@ class Guard(Protocol):
         step: Step | None = None,
         overridden: Collection[str] = (),
     ) -> Refusal | None:
-        """Check a node right before it is disturbed. Return why it must not be, or None. After None, the node counts as
+        """Check a node right before it is disrupted. Return why it must not be, or None. After None, the node counts as
         lost until `leave`.
 
         Only one voter at a time may change the members of a group, even if the majority check is overridden.
@@ -388,16 +392,17 @@ class Guard(Protocol):
         until it was seen down, or a stated time has passed."""
 
     def act_ends(self, node: str, *, effective: bool | None) -> None:
-        """Note that it has ended. False: it certainly did nothing. None: unknown, which counts as delayed."""
+        """Note that a disruptive step has ended. If `effective` is False, it certainly did nothing. None means unknown,
+        which counts as delayed."""
 
     async def risk(self, node: str) -> str:
-        """Return in a few words why the node could not be disturbed now, or ""."""
+        """Return in a few words why the node could not be disrupted now, or ""."""
 
     async def turn(self, node: str) -> bool:
         """Wait until an operation releases another node that counts as lost. Return False if there is no such node."""
 
     def resume(self, node: str, number: int) -> None:
-        """Count a node as lost until `leave`, because it was disturbed before the engine restarted."""
+        """Count a node as lost until `leave`, because it was disrupted before the engine restarted."""
 
     def leave(self, node: str, number: int) -> None:
         """Stop counting the node as lost."""

@@ -40,7 +40,7 @@ class JobRun:
 
     Args:
         name: name of the step. With number and node it forms the name of the job's directory.
-        stall: seconds without output after which the job counts as stuck; 0: only the step's limit applies.
+        stall: seconds without output after which the job counts as stuck; 0: only the step's timeout applies.
         leaves: what a cancelled job leaves behind, in words for the user.
     """
 
@@ -133,7 +133,7 @@ class JobRun:
             while not waiting.done():
                 looked = time.monotonic()
                 await asyncio.wait({waiting}, timeout=LOOK)
-                self._heard += max(0.0, time.monotonic() - looked - 2 * LOOK)  # this host stood still, not the job
+                self._heard += max(0.0, time.monotonic() - looked - 2 * LOOK)  # this host was paused, not the job
                 if self._stall and not waiting.done() and time.monotonic() - self._heard > self._stall:
                     job.terminate()
                     await waiting

@@ -47,7 +47,8 @@ def find_lock_up(node: str, site: Site) -> MachineFault | None:
 
 
 async def _ask_bmc(node: str, site: Site, since: float) -> None:
-    """The last poll may be older than the failure. Both answers are published in the node's state."""
+    """Ask the BMC whether the machine is off, and why, since the last poll may be older than the failure. Both answers
+    are published in the node's state."""
     if site.state(node).bmc.status is not BmcStatus.UP:
         return
     with contextlib.suppress(BmcError, TimeoutError):
@@ -58,6 +59,7 @@ async def _ask_bmc(node: str, site: Site, since: float) -> None:
 
 
 def _has_gone_off(node: str, site: Site, since: float) -> bool:
-    """A machine that was off before, or that one of our commands has switched off, has no new fault."""
+    """Whether the machine went off by itself after `since`. A machine that was off before, or that one of our commands
+    has switched off, has no new fault."""
     power = site.state(node).power
     return power.value is Power.OFF and not power.by and power.since >= since

@@ -1,7 +1,7 @@
-"""Decides what an order may do with a node that another operation has. Pure functions.
+"""Decides what a new operation may do with a node that another operation holds. Pure functions.
 
-An order waits only behind an operation that is at work. A node that merely waits for its turn is lent to it, and a
-power order never waits for an operation that itself waits for the machine or for a person.
+An operation waits only behind an operation that is at work. A node that merely waits for its turn is lent to it, and a
+power command never waits for an operation that itself waits for the machine or for a person.
 """
 
 from __future__ import annotations
@@ -16,7 +16,8 @@ from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.errors import STOP
 
 LONG_WAIT: Final = 120.0
-"""Seconds that a step may take from which on it waits for a machine to boot or shut down, not for a BMC's answer."""
+"""A step whose timeout is at least this many seconds waits for a machine to boot or shut down, not for a BMC's
+answer."""
 
 STUCK_DRAIN: Final = 10.0
 """Seconds after which a drain is taken to wait for its node. The next line of a script comes sooner, and waits."""
@@ -30,7 +31,7 @@ class Access(Enum):
 
     WAITS = "waits"
     CUTS_IN = "cuts-in"
-    """A power order acts at once, while the other operation waits for the machine."""
+    """A power command runs at once, while the other operation waits for the machine."""
 
     REFUSED = "refused"
 
@@ -40,7 +41,7 @@ class Pause(Enum):
 
     NONE = "none"
     PACE = "pace"
-    """It has not begun with the node, since others go first."""
+    """It has not started the node, since others go first."""
 
     GUARD = "guard"
     HELD = "held"
@@ -48,7 +49,8 @@ class Pause(Enum):
 
 @dataclass(frozen=True)
 class Claim:
-    """`holder`: the operation that has the node, 0 for none. `text` says in words what follows from that."""
+    """What a new operation may do with a node. `holder` is the operation that has the node, 0 for none. `text` says in
+    words what follows from that."""
 
     access: Access = Access.FREE
     holder: int = 0
@@ -56,12 +58,12 @@ class Claim:
 
 
 def claim(number: int, row: NodeRecord, pause: Pause, *, lends: bool, power: bool, now: float = 0.0) -> Claim:
-    """Return what an order may do with the node of operation `number`.
+    """Return what a new operation may do with a node that operation `number` holds.
 
     Args:
         lends: False if that operation must come first even while it only waits for the node's turn.
-        power: the order is a power order.
-        now: Unix seconds if the order is given at this moment; 0 if it is waiting already.
+        power: the new operation is a power command.
+        now: Unix seconds if the new operation is requested at this moment; 0 if it is waiting already.
     """
     node = row.node
     step = (
@@ -126,7 +128,7 @@ def _waits_for_machine(row: NodeRecord, step: StepRecord) -> bool:
         return is_touched(row)
     if step.effect is not Effect.LOOKS or step.limit < LONG_WAIT or step.phase in (Phase.BUILD, Phase.COPY):
         return False
-    if step.phase is Phase.REBOOT:  # also before the operation has restarted it, as `recover` waits out a silence
+    if step.phase is Phase.REBOOT:  # also before the operation has restarted it, as in `recover`'s wait for a self-test
         return True
     effects = [each.effect for each in _begun(row) if each.effect.disturbs or each.effect is Effect.POWERS_ON]
     return bool(effects) and effects[-1] in (*_STARTS, Effect.INTERRUPTS)

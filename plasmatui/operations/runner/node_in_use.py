@@ -1,4 +1,4 @@
-"""What runs on a node, whether it may be installed over, and what an order costs it."""
+"""What runs on a node, whether it may be installed over, and what an operation costs it."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ SERVED: Final = "served:"
 """Journal key prefix, before a node's name: how often it has become active."""
 
 NAMED: Final = 4
-"""Services up to which each is named."""
+"""Up to this many services are listed by name. More are only counted."""
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ class Use:
 
     @property
     def running(self) -> tuple[str, ...]:
-        """All of it in words, the most valuable first."""
+        """What runs on the node, in words, the most valuable first."""
         votes = [f"voter of {', '.join(self.votes)}"] if self.votes else []
         services = ", ".join(self.services) if len(self.services) <= NAMED else f"{len(self.services)} services"
         return (*map(str, self.work), *votes, *filter(None, [services]))
@@ -130,7 +130,8 @@ async def observe_use(nodes: Collection[str], site: Site) -> dict[str, Use]:
 
 
 def note_host_keys(nodes: Collection[str], site: Site) -> None:
-    """A colleague's installation arrives as a host key in the site's folder, also while the engine runs."""
+    """Record that a node holds a system if it has a stored host key. A colleague's installation arrives as a host key
+    in the site's folder, also while the engine runs."""
     for node in nodes:
         if _is_unknown(site.state(node)) and _can_read_host_keys(node, site) and site.hosts().keys.keys(node):
             site.ledger.tell(node, "engine", SystemHeld(holds=True))
@@ -150,7 +151,8 @@ def _can_read_host_keys(node: str, site: Site) -> bool:
 
 
 def known_use(node: str, site: Site, observed: Use | None) -> Use:
-    """Return a node's use as the engine knows it. What was `observed` for this order is newer than the last checks."""
+    """Return a node's use as the engine knows it. What was `observed` for this operation is newer than the last
+    checks."""
     if observed is None:
         return _use(node, () if _is_off(node, site) else _answered(node, site), _members(site), site)
     members = [(group, node, group in observed.votes) for group in observed.listed]
@@ -159,7 +161,8 @@ def known_use(node: str, site: Site, observed: Use | None) -> Use:
 
 
 def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
-    """Return why a node must not be installed over, or "". `takes_over`: the order is made for a running system."""
+    """Return why a node must not be installed over, or "". `takes_over`: the operation is meant for a running
+    system."""
     state, off = site.state(node), _is_off(node, site)
     use = known_use(node, site, use)
     ready = not off and any(each.ready for each in state.facts.workloads)
@@ -169,7 +172,7 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
         return ""
     if takes_over and state.is_drained and not use.listed and site.inventory().is_ssh_only(node):
         return ""  # `reprovision` cannot boot it, so this is how a rented server is installed again on purpose
-    if state.lifecycle is Lifecycle.RETIRED:  # `decommission` has given its system up, and `add` is its way back
+    if state.lifecycle is Lifecycle.RETIRED:  # `decommission` has given its system up, and `add` brings it back
         return ""
     if state.holds_system:
         return _protection(state, use, site)
@@ -184,7 +187,7 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
 
 
 def _protection(state: NodeState, use: Use, site: Site) -> str:
-    """Return why a machine that holds a system is not installed over, or "" if its whole cluster is silent."""
+    """Return why a machine that holds a system is not installed over, or "" if its whole cluster is unreachable."""
     if use.listed:
         return f"member of {', '.join(use.listed)}"
     if state.runs_installer:
@@ -197,8 +200,8 @@ def _protection(state: NodeState, use: Use, site: Site) -> str:
 
 
 def lost_cluster_refusal(order: Order, nodes: Iterable[str], site: Site) -> str:
-    """Return why an order for vacant machines needs the override of the guards for these nodes, or "".
-    Ask only about nodes that `in_use` has let pass.
+    """Return why an operation that is meant for unused machines needs the override of the guards for these nodes, or
+    "". Ask only about nodes that `in_use` has let pass.
 
     `replace` needs a raft group that it can leave, so a cluster that is lost for good is rebuilt with `provision`. But
     a rack after a power cut looks the same, and only a person can tell the two apart.
@@ -225,7 +228,8 @@ def _system_runs(state: NodeState) -> bool:
 
 
 def _runs_installer(state: NodeState) -> bool:
-    """An installer may run a service itself, and a cluster takes a while to miss a node."""
+    """Whether the node has booted its installer, and that was read later than its system. An installer may run a
+    service itself, and a cluster takes a while to miss a node."""
     system, installer = state.facts.system, state.facts.identity("installer")
     return state.booted_installer and installer is not None and installer.at > (system.at if system else 0.0)
 

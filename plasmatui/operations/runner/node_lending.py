@@ -33,7 +33,7 @@ class Operation(Protocol):
 
 
 class Claimant:
-    """An order that wants nodes."""
+    """An operation that wants nodes."""
 
     def __init__(self, order: Order, nodes: frozenset[str]) -> None:
         self.power = isinstance(order, PowerOrder)
@@ -48,7 +48,7 @@ class Claimant:
 
 
 class Sharing:
-    """See the module.
+    """Tracks which operation holds each node, and lends nodes between operations.
 
     Args:
         running: the operations by number. A holder that is not among them is one of another version.
@@ -76,7 +76,7 @@ class Sharing:
         return holder is not None and not node_claims.is_touched(holder.row(node))
 
     def claim(self, claimant: Claimant, node: str, now: float = 0.0) -> Claim:
-        """See `node_claims.claim`. Changes nothing."""
+        """Return what an operation may do with a node, without changing anything. See `node_claims.claim`."""
         if not (number := self._locks.holder(node)):
             return Claim()
         if (holder := self._running.get(number)) is None:
@@ -139,7 +139,7 @@ class Sharing:
             self.wake()
 
     def wake(self) -> None:
-        """Let all that wait for a node look again."""
+        """Let everything that waits for a node check again."""
         news, self._news = self._news, asyncio.Event()
         news.set()
         for each in self._running.values():

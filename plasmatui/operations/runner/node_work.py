@@ -1,4 +1,4 @@
-"""Runs one node's part of an operation: journals each step before and after, applies limits, cancels and resumes.
+"""Runs one node's part of an operation: journals each step before and after, applies timeouts, cancels and resumes.
 
 All that a step reports passes here on its way to journal, audit, log and clients, and is cleaned here.
 """
@@ -88,7 +88,7 @@ class _Sent:
 
 
 class NodeWork:
-    """Runs the steps of one node. The order modules (power, boot, install ...) work with it.
+    """Runs the steps of one node. The operation modules (power, boot, install ...) work with it.
 
     Args:
         steps: the node's planned steps; `look` and `act` take them by id. The runner releases the guard.
@@ -97,7 +97,7 @@ class NodeWork:
         disturbed: the guard already counts the node as lost.
 
     Attributes:
-        former_boot: number of the boot that this run's last power order or reboot ended; 0: none; None: unknown.
+        former_boot: number of the boot that this run's last power command or reboot ended; 0: none; None: unknown.
         destroyed: this run has begun a step that destroys data.
         interruptions: how often the node was lent to another operation.
         waits: how often a guard, a hold, another operation or a question has made the node wait.
@@ -173,11 +173,11 @@ class NodeWork:
         )
         self._switching = [step for step in steps if step.phase is Phase.SWITCH and self._context.contract.on_system]
 
-    # --- for the orders --------------------------------------------------------------------------------------------
+    # --- for the operations ----------------------------------------------------------------------------------------
 
     async def look(self, id_: str, do: Callable[[], Awaitable[T]]) -> T:
-        """Run a planned step that changes nothing. It is repeated after a restart, and if it failed while this host
-        stood still.
+        """Run a planned step that changes nothing. It is repeated after a restart, and if it failed while this host was
+        suspended or paused.
 
         Raises:
             NodeFailedError: the machine or service refused, cannot be reached, or did not answer in time.
@@ -206,8 +206,8 @@ class NodeWork:
         value: str = "",
     ) -> None:
         """Run a planned step that changes the machine. It is audited and never run twice. If it is disruptive, the
-        guard is asked right before it, each time. Before the first such step the node is compared with the plan. It
-        holds for the reasons against it (`hazard_check.py`). After any wait, all these checks are made again, and so is
+        guard is asked right before it, each time. Before the first such step the node is compared with the plan. It is
+        held while a hazard blocks it (`hazard_check.py`). After any wait, all these checks are made again, and so is
         that of `provided`.
 
         Args:
@@ -282,7 +282,7 @@ class NodeWork:
 
     @contextlib.contextmanager
     def provided(self, why_not: Callable[[], Awaitable[str]], *, has_waited: bool = False) -> Iterator[None]:
-        """Let the enclosed steps disrupt the node only while the evidence holds that was just seen.
+        """Let the enclosed steps disrupt the node only while the evidence that was just seen still holds.
 
         Args:
             why_not: observes the node again, and returns why the steps are no longer needed, or "". `act` then raises
@@ -355,12 +355,13 @@ class NodeWork:
             raise NodeFailedError(problem.id, problem.message)
 
     def spare_own_host(self, id_: str) -> None:
-        """Raise `NodeFailedError` for a step that would end the engine's host, also on a way back or overridden."""
+        """Raise `NodeFailedError` for a step that would end the engine's host, even in a rollback or with an
+        override."""
         if (problem := self._context.contract.own_host(self.node, (self._steps[id_].effect,))) is not None:
             raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
     async def check_plan(self) -> None:
-        """Compare a node that is not disturbed yet with the plan. Steps do this by themselves.
+        """Compare a node that is not disrupted yet with the plan. Steps do this by themselves.
 
         Raises: as `look`.
         """
@@ -377,7 +378,8 @@ class NodeWork:
             await self._check_hazards(self._steps[id_])
 
     async def hold_for_new_hazards(self) -> bool:
-        """See `HazardCheck.hold_for_new_hazards`. Disruptive steps do this by themselves."""
+        """Hold the node for the hazards that its plan did not name, and return whether it was held. Disruptive steps do
+        this by themselves. See `HazardCheck.hold_for_new_hazards`."""
         with self._cancellable():
             return await self.hazards.hold_for_new_hazards(self._steps.values(), is_untouched=self._untouched)
 
@@ -386,8 +388,8 @@ class NodeWork:
             await self.hazards.before(step, self._steps.values(), is_untouched=self._untouched)
 
     async def check_records(self) -> None:
-        """Check that everything the node's steps write can be written. Skip this once the node is disturbed:
-        finishing is safer.
+        """Check that everything the node's steps write can be written. Skip this once the node is disrupted: finishing
+        is safer.
 
         Raises:
             NodeFailedError: "journal", "inventory".
@@ -396,8 +398,9 @@ class NodeWork:
             raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
     async def remember(self, id_: str, do: Callable[[], Awaitable[T]], kind: object) -> T:
-        """Same as `look`, for a value that stays valid until the node's part ends, also after a restart. `kind` is its
-        type, which must fit into JSON. A text, or a value that has a `__str__`, is shown as the step's message."""
+        """Run a step as `look` does, and keep its result, which stays valid until the node's part ends, also after a
+        restart. `kind` is the result's type, which must fit into JSON. A text, or a value that has a `__str__`, is
+        shown as the step's message."""
         if (earlier := self.history.last(id_)) is not None and earlier.result is StepResult.DONE and earlier.value:
             self.update(steps=(*self.record.steps, earlier))
             return cast(T, msgspec.json.decode(earlier.value, type=kind))
@@ -427,7 +430,7 @@ class NodeWork:
         return self._context.override
 
     async def judge(self) -> None:
-        """Ask the guard again about a node that is already disturbed: other members may have failed since.
+        """Ask the guard again about a node that is already disrupted: other members may have failed since.
 
         Raises:
             NodeFailedError: "refused".
@@ -444,8 +447,8 @@ class NodeWork:
         return self.site.jobs / str(self.number) / self.node / "gcroots"
 
     def controller(self) -> Controller:
-        """Return the node's controller, used on behalf of the user who gave the order. Raises `BmcError` without a
-        BMC."""
+        """Return the node's controller, used on behalf of the user who started the operation. Raises `BmcError` without
+        a BMC."""
         return cast(Controller, CheckedBmc(self.site.machines.controller(self.node, self.by), self._check.before_bmc))
 
     # --- for the runner -------------------------------------------------------------------------------------------
@@ -502,7 +505,7 @@ class NodeWork:
     # --- inside ---------------------------------------------------------------------------------------------------
 
     async def _may_go_on(self) -> None:
-        """Wait while the operation is held. Then compare the node with the plan, unless it is disturbed already."""
+        """Wait while the operation is held. Then compare the node with the plan, unless it is disrupted already."""
         await self._open_gate()
         self._compared = self._circumstances()
         if self._untouched:
@@ -520,7 +523,7 @@ class NodeWork:
 
     def _basis(self) -> Basis:
         """Return what must still hold. Once the node is being given its system, that is its own doing. A lock does not
-        stop an order halfway that has no step to disturb the node with."""
+        stop an operation halfway if none of its steps disrupts the node."""
         basis, steps = self.record.basis or Basis(), self._steps.values()
         if self._has_begun(self._switching):
             basis = msgspec.structs.replace(basis, running="")
@@ -661,7 +664,7 @@ class NodeWork:
             raise NodeFailedError("refused", f"{self.node}: {refusal}")
 
     def _patience(self) -> float:
-        """Return how many seconds to wait until the raft groups are healthy. A new order is refused at once."""
+        """Return how many seconds to wait until the raft groups are healthy. A new operation is refused at once."""
         if not set(self.site.inventory().raft_services).isdisjoint(self.history.stopped()):
             return STOPPED_PATIENCE
         long = any(self._steps[step.id].limit >= LONG for step in self.record.steps if step.id in self._steps)
@@ -684,7 +687,7 @@ class NodeWork:
                 f"this host was suspended or paused for {still:.0f} s meanwhile, so the fault may not be "
                 f"{self.node}'s: {message}"
             )
-        # The BMC may have carried out an order that it did not answer.
+        # The BMC may have carried out a command that it did not answer.
         lost = acts and id_ in ("timeout", "bmc-unreachable", "bmc-reset", "ssh-lost", "uncertain")
         self._end(started, StepResult.UNCERTAIN if lost else StepResult.FAILED, message)
         if acts:
@@ -694,7 +697,8 @@ class NodeWork:
     # --- cancelling, holding and asking ------------------------------------------------------------------------------
 
     def leave(self, reason: str) -> None:
-        """Cancel: finish an order that was already sent, interrupt waits and queries, and start nothing new."""
+        """Cancel the node's part: finish a command that was already sent, interrupt waits and queries, and start
+        nothing new."""
         self._leave = reason
         if self._committed and self._answer is not None and self._may_stop:
             self.answer(STOP)
@@ -713,7 +717,8 @@ class NodeWork:
 
     @property
     def suspended(self) -> bool:
-        """The engine stops and another one will continue: leave jobs that run independently alone."""
+        """Whether the engine is stopping and another one will continue. Jobs that run independently must then be left
+        alone."""
         return self._suspended
 
     @property
@@ -723,7 +728,7 @@ class NodeWork:
 
     @property
     def is_cancelled(self) -> bool:
-        """Whether the operation was cancelled, also if the node's part is finished anyway."""
+        """Whether the operation was cancelled, even if the node's part is finished anyway."""
         return bool(self._leave)
 
     @property
@@ -894,7 +899,7 @@ class NodeWork:
 
     @property
     def unattended(self) -> bool:
-        """Whether a script has given the order, so that nobody answers a question."""
+        """Whether a script has started the operation, so that nobody answers a question."""
         return self._context.unattended
 
     def retry(self, id_: str, fault: str) -> bool:
@@ -982,7 +987,8 @@ class NodeWork:
         self.update(steps=(*self.record.steps[:-1], ended))
 
     def _audit(self, step: Step, result: str) -> None:
-        """Audit what a step has sent. If that is nothing, or went a way that notes nothing, its plan stands for it."""
+        """Audit what a step has sent. If that is nothing, or was sent in a way that is not recorded, audit its planned
+        command."""
         text, result = self._sent.take() or step.command, clean_text(result, own=True)
         self.site.ledger.audit(self.by, self.node, text, result, origin=self._context.origin, operation=self.number)
 

@@ -125,7 +125,7 @@ class Run:
         return self._kind.waves(self._order, nodes, self._site) if self._kind.waves is not None else ()
 
     def _regroup(self, without: Collection[str]) -> Waves:
-        """Return the waves without some nodes. Once a node was disturbed, the records keep their numbers."""
+        """Return the waves without some nodes. Once a node was disrupted, the records keep their numbers."""
         waves = self._waves(without)
         if not any(node.disturbed for node in self._nodes):
             turn = {node: number for number, wave in enumerate(waves, 1) for node in wave}
@@ -164,7 +164,7 @@ class Run:
         return self._sharing.is_untouched(node.node)
 
     def _was_disturbed(self, node: NodeRecord) -> bool:
-        """Whether an earlier run of this operation disturbed the node, which may still be out of service."""
+        """Whether an earlier run of this operation disrupted the node, which may still be out of service."""
         if not self._resumed or not node.steps:
             return False
         try:
@@ -211,7 +211,7 @@ class Run:
     def got(self, node: str) -> None:
         self._touch(self.row(node))
 
-    # --- orders ---------------------------------------------------------------------------------------------------
+    # --- requests -------------------------------------------------------------------------------------------------
 
     def wake(self) -> None:
         """Check again which nodes may start, because something changed."""
@@ -226,7 +226,8 @@ class Run:
         self._open.set()
 
     def cancel_nodes(self, nodes: Collection[str], reason: str) -> None:
-        """As `cancel`, for some nodes. Where nodes depend on each other, as in a restore, the others stop too."""
+        """Cancel some nodes, as `cancel` does for all. Where nodes depend on each other, as in a restore, the others
+        stop too."""
         unended = [node for node in self.unended() if node in nodes]
         if self._order.turns(1):
             for node in unended:
@@ -377,8 +378,8 @@ class Run:
         return not kept_steps(self._contract.steps_of(node.node), node, service)
 
     def _has_booted(self, node: str) -> bool:
-        """Whether a power order is void. A machine that boots by itself counts only if the order has waited for another
-        operation: one in a boot loop must not escape every order."""
+        """Whether a power command is obsolete, because the node has booted since. A machine that boots by itself counts
+        only if the command has waited for another operation: one in a boot loop must not escape every command."""
         if not isinstance(self._order, PowerOrder) or self._order.action is PowerAction.ON:
             return False
         if self._sharing.last_boot(node)[0] > self.header.begin:
@@ -473,7 +474,7 @@ class Run:
             self._at_gate.discard(node)
 
     async def _regain(self, node: str) -> tuple[Step, ...] | None:
-        """See `OperationContext.regain`."""
+        """Wait while the node is lent to another operation. See `OperationContext.regain`."""
         if node not in self._lent:
             return None
         while node in self._lent:
@@ -602,7 +603,7 @@ class Run:
         )
 
     def _audit_end(self, node: NodeRecord) -> None:
-        """Write to the audit log what the order did to a node: what the order says it changes, or else the node's
+        """Write to the audit log what the operation did to a node: what it says it changes, or else the node's
         state."""
         state_before = self._states_before.pop(node.node, "")
         before, after = (
@@ -627,8 +628,8 @@ class Run:
 
 
 def outcome(nodes: tuple[NodeRecord, ...], *, cancelled: bool) -> OperationState:
-    """Return the state of an operation whose nodes have all ended. `cancelled`: nodes were left because a person
-    cancelled, not because another node failed."""
+    """Return the state of an operation whose nodes have all ended. `cancelled`: nodes were left unfinished because a
+    person cancelled, not because another node failed."""
     states = {node.state for node in nodes}
     first = (OperationState.CANCELLED, OperationState.FAILED)
     for state in first if cancelled else reversed(first):

@@ -62,7 +62,7 @@ class Copies:
 
 
 class Starts:
-    """Start times of one operation's nodes.
+    """Decides when the next node of one operation may start.
 
     Args:
         racks: rack of each node; "" where it is unknown, which means no limit.

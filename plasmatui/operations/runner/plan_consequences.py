@@ -1,4 +1,4 @@
-"""The consequences of a plan that follow from its steps, whatever the order."""
+"""The consequences of a plan that follow from its steps, whatever the operation."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ LONG = 900.0
 
 
 class Outlook:
-    """Adds phases and reboots to the plans of one order's nodes."""
+    """Adds phases and reboots to the plans of one operation's nodes."""
 
     def __init__(self, order: Order, site: Site) -> None:
         self._site = site
@@ -30,7 +30,8 @@ class Outlook:
         self._phases: dict[tuple[object, ...], dict[str, float]] = {}  # most nodes have the same steps
 
     def added(self, plan: NodePlan) -> NodePlan:
-        """Return the plan with them. An order that has looked at the node's system knows better whether it reboots."""
+        """Return the plan with its phases, and with whether it reboots. An operation that has read the node's system
+        knows better whether it reboots."""
         key = tuple((step.id, step.waits) for step in plan.steps)
         if key not in self._phases:
             stated = self._site.inventory().policy.phase_times

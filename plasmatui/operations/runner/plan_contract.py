@@ -1,5 +1,5 @@
 """What a plan rests on, and whether that still holds. The engine compares at the start of an operation, and again
-before it disturbs a node."""
+before it disrupts a node."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ _CHANGES: Final = {
 
 
 class Contract:
-    """Observes, describes and compares the nodes of one order.
+    """Observes, describes and compares the nodes of one operation.
 
     Args:
         count: number of its nodes.
@@ -99,7 +99,7 @@ class Contract:
         self._uses |= {node: (time.monotonic(), use) for node, use in uses.items()}
 
     def contradiction(self, node: str, system: str = "") -> Problem | None:
-        """Return why the order might reach another machine than the one that was meant, or would end the engine's
+        """Return why the operation might reach another machine than the one that was meant, or would end the engine's
         own host. Otherwise return None."""
         return _about(node, self._contradiction(node, system))
 
@@ -108,7 +108,7 @@ class Contract:
             return None
         found = self._site.identities.contradictions(node, system)
         first = next((each for each in found if not (self._kind.replaces and each.kind in NEW_HARDWARE)), None)
-        if first is None:  # a step that the order may not need is refused when it is reached
+        if first is None:  # a step that may not be needed is refused when it is reached
             certain = () if isinstance(self.order, RecoverOrder) else self.steps_of(node)
             return self.own_host(node, [step.effect for step in certain if step.case is None])
         accept = (
@@ -121,7 +121,8 @@ class Contract:
         return Problem(FINDING, f"{first.text}. Correct the inventory{accept}")
 
     def own_host(self, node: str, effects: Collection[Effect]) -> Problem | None:
-        """Return why these effects must not reach a node: it is the engine's host, so the order could never finish."""
+        """Return why these effects must not reach a node: it is the engine's host, so the operation could never
+        finish."""
         if {Effect.STOPS_MACHINE, Effect.DESTROYS}.isdisjoint(effects) or not self._site.identities.is_own_host(node):
             return None
         way = f"Reboot it last, by hand: `plasmatui drain {node}`, `systemctl reboot`, `plasmatui undrain {node}`."
@@ -148,11 +149,12 @@ class Contract:
         return self.contradiction(node) or Problem(FINDING, f"{node}: {first.text}")
 
     def objection(self, node: str, system: str = "") -> Problem | None:
-        """Return why the order must not be carried out on a node from its beginning, or None."""
+        """Return why the operation must not run on a node from its beginning, or None."""
         return _about(node, self.obstacle(node, system))
 
     def obstacle(self, node: str, system: str = "", *, begun: bool = False) -> Problem | None:
-        """As `objection`, in words that do not begin with the node's name. `begun`: a retry goes on with the node."""
+        """Return the same as `objection`, in words that do not begin with the node's name. `begun` means that a retry
+        continues with the node."""
         if (problem := self._contradiction(node, system)) is not None:
             return problem
         if not self._kind.vacant or begun or node not in self._uses:
@@ -175,7 +177,7 @@ class Contract:
         return Problem("refused", f"it is in use ({reason}), so nothing will be installed over it. {ways}")
 
     def described(self, plan: NodePlan) -> NodePlan:
-        """Return a node's plan with its basis, and with a summary if it disturbs the node."""
+        """Return a node's plan with its basis, and with a summary if it disrupts the node."""
         node = plan.node
         disturbs = any(step.disruptive or step.destroys for step in plan.steps)
         summary = summarize(plan, self._use(node), self._site, self._kind.absence) if disturbs else None
@@ -255,7 +257,7 @@ class Contract:
         return known_use(node, self._site, self._uses[node][1] if node in self._uses else None)
 
     def _use_word(self, node: str) -> str:
-        """Return IDLE or BUSY, "" if that is unknown or the order moves work away first."""
+        """Return IDLE or BUSY, "" if that is unknown or the operation moves work away first."""
         if not self._disturbs(node) or drains(self.steps_of(node)):
             return ""
         use = self._use(node)
@@ -276,7 +278,7 @@ class Contract:
         return any(step.settles for step in self.steps_of(node))
 
     def steps_of(self, node: str) -> tuple[Step, ...]:
-        """Return the node's steps as far as order and inventory decide them."""
+        """Return the node's steps as far as the operation's options and the inventory decide them."""
         inventory, known = self._site.inventory(), self._steps.get(node)
         if known is None or known[0] is not self.order or known[1] is not inventory:
             steps = self._kind.steps(self.order, node, self._neutral) if node in inventory.nodes else ()
@@ -319,7 +321,7 @@ class _AnyBmc:
 
 def _entry(inventory: Inventory, name: str) -> object:
     """Return a node's entry without what decides neither which machine is reached nor what is done to it: its tags and
-    place, and how its BMC is spoken to. Its services and its installer have digests of their own."""
+    location, and how its BMC is spoken to. Its services and its installer have digests of their own."""
     if (entry := inventory.entry(name)) is None:
         return None
     node = msgspec.structs.replace(inventory.nodes[name], tags=(), rack="", unit=None, bmc_driver="")

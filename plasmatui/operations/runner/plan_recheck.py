@@ -20,7 +20,7 @@ CONTINUE: Final = "continue"
 
 
 class TurnCheck:
-    """The comparison for one node's part of an operation.
+    """Compares one node with the confirmed plan during its part of an operation.
 
     Args:
         ask: holds the node until a person gives one of the answers.
@@ -43,7 +43,7 @@ class TurnCheck:
         self._begun = time.monotonic()
 
     async def before_bmc(self) -> None:
-        """Return unless the node's BMC now reports another machine.
+        """Check that the node's BMC does not report another machine now.
 
         Raises:
             NodeFailedError: "identity-mismatch".

@@ -1,4 +1,4 @@
-"""Turns an order into a plan: the steps for each node with exact commands, how to confirm, and the command line."""
+"""Turns an `Order` into a plan: the steps for each node with exact commands, how to confirm, and the command line."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ POWER_TIMEOUT = 3.0
 """Seconds that a plan waits for a BMC to say whether a node is off."""
 
 _UNREACHED = ("ssh-refused", "ssh-hostkey-changed", "ssh-lost", "ssh-timeout")
-"""Errors that SSH makes of a node that is off."""
+"""The errors with which SSH fails on a node that is off."""
 
 AGENT = (
     "SSH logins need your agent. If you log out, they will fail until you run plasmatui again. Stay logged in, or "
@@ -151,7 +151,7 @@ def _disturbed(plans: Sequence[NodePlan]) -> tuple[str, ...]:
 
 
 def _is_routine(kind: Kind, site: Site) -> bool:
-    """Return whether the usual guards judge an order that keeps the members of raft groups that are all well."""
+    """Whether the default guards judge the operation, it retires no raft member, and all raft groups are healthy."""
     groups = site.groups()
     well = all(group.health is Health.OK for group in groups) and bool(groups or not site.inventory().raft_services)
     return well and kind.judge is None and kind.absence is not Absence.RETIRES
@@ -193,7 +193,7 @@ def phrase_of(kind: Kind, order: Order, nodes: tuple[str, ...]) -> str:
 
 
 def obstacle(kind: Kind, node: str, site: Site, claim: Claim) -> Problem | None:
-    """Return why `node` would be left out of the operation, or None."""
+    """Return why `node` would be skipped by the operation, or None."""
     by_hand = kind.by_hand is not None and kind.by_hand(node, site)
     if not kind.bmc and kind.powers and node not in site.inventory().bmcs:
         return Problem("no-bmc", f"{node} has no BMC in the inventory")
@@ -212,7 +212,7 @@ def obstacle(kind: Kind, node: str, site: Site, claim: Claim) -> Problem | None:
 
 
 def in_use(plan: NodePlan, claim: Claim) -> NodePlan:
-    """Return a plan that leaves its node out because of the operation that works on it, if there is one: what the node
+    """Return a skipped node's plan with the operation that works on it as the reason, if there is one. What the node
     answers meanwhile, such as an installer's host key, would mislead."""
     holder = claim.holder if plan.skipped and claim.access is Access.WAITS else 0
     if not holder:
@@ -247,7 +247,8 @@ async def is_off(nodes: Sequence[str], site: Site) -> tuple[str, ...]:
 
 
 def _if_no_system(plan: NodePlan, off: tuple[str, ...], kind: Kind, site: Site) -> NodePlan:
-    """Say that a node is off or in its installer, instead of what SSH makes of that. Other reasons stay."""
+    """Say that a node is off or in its installer, instead of the SSH error that follows from that. Other reasons
+    stay."""
     if (plan.error or plan.cause) not in _UNREACHED:
         return plan
     if plan.node not in off:
@@ -261,7 +262,7 @@ def _if_no_system(plan: NodePlan, off: tuple[str, ...], kind: Kind, site: Site) 
 
 
 def _objected(plan: NodePlan, objection: Problem | None) -> NodePlan:
-    """Leave a node out because of an objection. It explains more than whatever the order's own look found."""
+    """Skip a node if there is an objection. It explains more than whatever the operation's own `Kind.look` found."""
     if objection is None:
         return plan
     return NodePlan(plan.node, skipped=objection.message, error=plan.error if plan.skipped else objection.id)
@@ -278,5 +279,5 @@ def pace_options(choice: PaceChoice) -> str:
 
 
 def command_line(order: Order, nodes: tuple[str, ...]) -> str:
-    """Return the command line that gives the same order."""
+    """Return the command line that starts the same operation."""
     return f"plasmatui {written(order, fold(nodes))}"

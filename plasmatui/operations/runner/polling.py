@@ -8,8 +8,8 @@ from typing import Self
 
 
 class Polls:
-    """Rounds of `async for`: the first at once, then one every `interval` seconds. The last begins when `timeout`
-    seconds have passed. Without a timeout, the step's own limit ends the loop.
+    """A polling loop for `async for`. The first round runs at once, then one every `interval` seconds. The last begins
+    when `timeout` seconds have passed. Without a timeout, the step's own timeout ends the loop.
 
         async for poll in Polls(1.0, timeout=60.0):
             if await is_up():

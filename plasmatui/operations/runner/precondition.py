@@ -25,7 +25,8 @@ class Premise:
         self._step = ""
 
     def holds_for(self, step: str, waits: int) -> bool:
-        """Evidence that was renewed for a step outlasts the guard's last answer, which may take some seconds."""
+        """Whether the evidence is still fresh enough for a step. Evidence that was renewed for a step outlasts the
+        guard's last answer, which may take some seconds."""
         return waits == self._waits and (step == self._step or time.monotonic() - self._seen < FRESH)
 
     async def renew(self, step: str, waits: int) -> str:

@@ -46,7 +46,8 @@ def waves(
 
 @dataclass
 class OneAtATime:
-    """Shared by the nodes of an operation. `stopped_by`: the node on which the step has not helped, or ""."""
+    """Lets the nodes of an operation take a step one after the other. `stopped_by` is the node on which the step has
+    not helped, or ""."""
 
     stopped_by: str = ""
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -58,7 +59,7 @@ class Turns:
 
     Args:
         waves: all nodes of the operation; empty if nodes do not take turns.
-        regroup: for orders with a canary. It returns the waves without the given nodes, which have ended without
+        regroup: for operations with a canary. It returns the waves without the given nodes, which have ended without
             trying anything, so that other nodes become the canaries.
     """
 
@@ -110,16 +111,16 @@ class Turns:
         return f"wave {place + 1} of {len(self._waves)}, {left} node{'' if left == 1 else 's'} ahead"
 
     def ready(self, node: str) -> None:
-        """Mark a node as ready: all its steps that disturb nothing are done."""
+        """Mark a node as ready: all its steps that disrupt nothing are done."""
         self._unready.discard(node)
         self._advance()
 
     def withdraw(self, node: str) -> None:
-        """Let the others go on if this node ends as cancelled: a person took it out."""
+        """Let the others continue if this node ends as cancelled: a person took it out."""
         self._withdrawn.add(node)
 
     def spare(self, node: str) -> None:
-        """Let the others go on however this node ends, and never take it for a canary: nothing was tried on it."""
+        """Let the others continue however this node ends, and never take it for a canary: nothing was tried on it."""
         self._spared.add(node)
 
     def ended(self, node: NodeRecord) -> None:

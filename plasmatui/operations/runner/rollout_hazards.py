@@ -37,7 +37,8 @@ _OF_CHANGED_SYSTEM: Final = (HazardKind.STAGED_SYSTEM, HazardKind.TESTED_SYSTEM)
 """If one of these arises after the plan of a rollout, `TurnCheck` has already asked about the changed system."""
 
 _OF_NODE_IN_MAINTENANCE: Final = (HazardKind.CONSOLE_IN_USE, HazardKind.STOPPED_SERVICE, HazardKind.LOST_STORAGE)
-"""Once the rollout has touched a node, the other hazards are its own doing, or concern a node that is down."""
+"""The hazards that still count once the rollout has touched a node. The others are its own doing, or concern a node
+that is down."""
 
 
 class RolloutWork(Protocol):
@@ -87,7 +88,7 @@ def _is_only_unmounted(part: Part) -> bool:
 
 
 class RolloutHazards:
-    """Keeps the evidence for one node fresh, and tells the rollout's own effects from those of others."""
+    """Keeps the evidence for one node fresh, and distinguishes the rollout's own effects from those of others."""
 
     def __init__(self, work: RolloutWork) -> None:
         self._work = work

@@ -119,7 +119,7 @@ class Runner:
         return found
 
     def guarded_workloads(self) -> tuple[str, ...]:
-        """Return the names of the workloads that are asked before a node is disturbed."""
+        """Return the names of the workloads that are asked before a node is disrupted."""
         return tuple(each.name for each in self._site.workloads.clusters())
 
     async def plan(
@@ -152,21 +152,21 @@ class Runner:
         return msgspec.structs.replace(plan, nodes=plans, cli=plan.cli + pace_options(choice))
 
     async def objections(self, order: Order, nodes: Collection[str]) -> dict[str, Problem | GuardRefusal]:
-        """Return why the planner would not accept an order for each of these nodes; see `plans.objections`."""
+        """Return why the planner would not accept an operation for each of these nodes; see `plans.objections`."""
         site = dataclasses.replace(self._site, read_only=True)
         return await objections(order, site, self._claims(order, nodes))
 
     def effects(self, order: Order, node: str) -> tuple[Effect, ...]:
-        """Return what the steps of an order may do to a node."""
+        """Return what the steps of an operation may do to a node."""
         steps = Contract(order, self._site).steps_of(node)
         return tuple(sorted({step.effect for step in steps}))
 
     async def blockers(self, node: str) -> tuple[Blocker, ...]:
-        """Return what a node says against its restart. One that cannot be asked says nothing."""
+        """Ask a node what blocks its restart. One that cannot be asked has no blockers."""
         return await blockers_of(node, self._site) or ()
 
     async def with_lock(self, order: Order, nodes: tuple[str, ...]) -> Order:
-        """Return an order that is started without a plan with its flake as it is now."""
+        """Return the order with its flake locked as it is now, for an operation that is started without a plan."""
         return order if flake_of(order) else (await locked(order, nodes, self._site))[0]
 
     async def judged_again(self, plan: Plan) -> Plan:
@@ -178,7 +178,7 @@ class Runner:
         self, order: Order, bases: Mapping[str, Basis], failed: Collection[NodeRecord] = ()
     ) -> tuple[str, ...]:
         """Return why a confirmed plan no longer holds: one line for each difference, with its nodes. `failed`: the rows
-        that the order tries again."""
+        that the operation retries."""
         if is_foreign(order, self._site):
             return ("the inventory's `flake` has changed since the plan was made",)
         rows = {row.node: row for row in failed}
@@ -221,7 +221,7 @@ class Runner:
 
         Args:
             override: a person overrode all guards. overridden: only those of these workloads.
-            origin: where the order came from.
+            origin: where the request came from.
             break_lock: an admin ignores the locks of other users.
             number: number of the operation, see `next_number`; 0: the next one of this engine.
             bases, unattended: see `wire.StartOrder`.
@@ -326,7 +326,7 @@ class Runner:
         return run.record
 
     def take_back(self, number: int, by: str, origin: Origin) -> None:
-        """Cancel what still waits for another operation, because the command that gave the order has ended."""
+        """Cancel what still waits for another operation, because the command that started this one has ended."""
         run = self._runs.get(number)
         if run is not None and not self._closed and (nodes := taken_back(run.record)):
             text = (
@@ -336,8 +336,8 @@ class Runner:
             run.cancel_nodes(frozenset(nodes), "its command ended")
 
     def having(self, nodes: Collection[str]) -> dict[tuple[int, str, bool], list[str]]:
-        """Return the operations that have not ended for some of `nodes`: number, order, and whether they have touched
-        the nodes that are listed with them."""
+        """Return the operations that have not ended for some of `nodes`: their number, their short description, and
+        whether they have touched the nodes that are listed with them."""
         found: dict[tuple[int, str, bool], list[str]] = {}
         for node in nodes:
             for run in map(self._runs.__getitem__, self._sharing.having(node)):
@@ -410,7 +410,7 @@ class Runner:
         return {"awaited": claim.holder} if claim.access is Access.CUTS_IN else {}
 
     def _queue_differences(self, order: Order, node: str, confirmed: Basis, claim: Claim) -> tuple[str, ...]:
-        """Return what other operations have begun or ended with a node since its power order was planned."""
+        """Return what other operations have begun or ended with a node since its power command was planned."""
         if not isinstance(order, PowerOrder):
             return ()
         awaited = self._queue(node, claim).get("awaited", 0)
@@ -481,7 +481,7 @@ class Runner:
     def _pace_for(self, order: Order, pace: Pace | None) -> Pace:
         usual = self._pace()
         if pace is None:
-            # Starts are staggered to limit inrush current, so only orders that switch machines on count.
+            # Starts are staggered to limit inrush current, so only operations that switch machines on count.
             pace = usual if kind_of(order).powers else msgspec.structs.replace(usual, stagger=0.0)
         return Pace(
             max(1, pace.parallel),
@@ -509,7 +509,8 @@ class Runner:
     def _admit_again(
         self, order: Order, node: NodeRecord, contract: Contract, bases: Mapping[str, Basis] | None, claim: Claim
     ) -> NodeRecord:
-        """As `_admit`, with the steps that the confirmed plan keeps. Without one, with those that count now."""
+        """Admit a node as `_admit` does, with the steps that the confirmed plan keeps. Without a confirmed plan, keep
+        those that count now."""
         confirmed = (bases or {}).get(node.node, Basis()).kept
         last = last_of_each(node.steps).values()
         kept = contract.kept(node) if confirmed is None else tuple(step for step in last if step.id in confirmed)

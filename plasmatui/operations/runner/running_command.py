@@ -23,6 +23,7 @@ async def require_no_command(work: NodeWork) -> None:
 
 
 async def require_command_ended(work: NodeWork) -> None:
-    """The same, but a node is asked only if it has had a command, and was not seen to be well since."""
+    """Raise `NodeFailedError` while a command runs. A node is asked only if it has had a command, and was not seen to
+    be healthy since."""
     if work.site.state(work.node).may_write_firmware:
         await require_no_command(work)

@@ -47,7 +47,7 @@ Amend = Callable[[Change], Awaitable[str]]
 
 
 async def _no_file() -> None:
-    """An inventory that only exists in memory does not change."""
+    """Do nothing, since an inventory that exists only in memory does not change."""
 
 
 async def _no_console(node: str, since: float, limit: int) -> bytes:
@@ -71,7 +71,7 @@ class Site:
             nothing changed. Raises `EditError`.
         locked: returns which nodes other people have locked, who and why; "" if none.
         jobs: directory for the state of local programs that keep running when the engine ends.
-        stood_still: returns for how many seconds this host stood still (suspended, paused, stopped) since a Unix
+        stood_still: returns for how many seconds this host was suspended, paused or stopped since a Unix
             time.
         engine: the engine's id, "" for none.
         other_engine: returns why another engine seems to work on these machines, "" if none does.

@@ -26,7 +26,8 @@ def installer(work: NodeWork) -> Host:
 
 
 def installer_host(site: Site, node: str, boot: str) -> Host:
-    """Same as `installer`. `boot` names the boot where the inventory accepts any key (`host_keys: accept-new`)."""
+    """Return the installer that a node runs now, trusted by the fingerprints on its serial console. `boot` names the
+    boot where the inventory accepts any key (`host_keys: accept-new`)."""
     from plasmatui.remote.console_fingerprints import Fingerprint
     from plasmatui.remote.host_key_policy import AcceptNew, Pinned
 

@@ -16,7 +16,7 @@ def last_of_each(steps: Iterable[StepRecord]) -> dict[str, StepRecord]:
 
 
 def _is_begun(step: StepRecord) -> bool:
-    """A skipped step with a value stands for one that an earlier engine has done."""
+    """Whether a step was started. A skipped step with a value stands for one that an earlier engine has done."""
     return step.result is not StepResult.SKIPPED or bool(step.value)
 
 
@@ -102,6 +102,7 @@ class History:
         self._prior = {id_: step for id_, step in self._prior.items() if id_ not in ids}
 
     def forget_before(self, moment: float) -> None:
-        """Ignore the steps that were begun before a moment, in any run: a later part of the order uses them again."""
+        """Ignore the steps that were begun before a moment, in any run: a later part of the operation uses them
+        again."""
         self._since = moment
         self._prior = {id_: step for id_, step in self._prior.items() if step.begin >= moment}

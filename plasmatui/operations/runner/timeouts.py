@@ -6,7 +6,7 @@ from plasmatui.bmc.power_cycle import OFF_LIMIT
 from plasmatui.bmc.retries import LONGEST_CALL
 
 ASK_LIMIT = LONGEST_CALL
-"""One call to a BMC, with its login and retries. The call ends by its own timeout first, and says why."""
+"""Seconds for one call to a BMC, with its login and retries. The call ends by its own timeout first, and says why."""
 
 CYCLE_LIMIT = 2 * ASK_LIMIT + OFF_LIMIT
-"""A power cycle. If the BMC does not support it, this covers power off, the wait, and power on."""
+"""Seconds for a power cycle. If the BMC does not support it, this covers power off, the wait, and power on."""

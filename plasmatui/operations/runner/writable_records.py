@@ -1,6 +1,6 @@
 """Checks that an operation can write its records on this host: the journal, and the inventory if it changes it.
 
-This is checked in the plan, and again before a node is disturbed. Otherwise a node could be taken out of service for an
+This is checked in the plan, and again before a node is disrupted. Otherwise a node could be taken out of service for an
 inventory change that then fails, or for a wipe that is refused without a journal.
 """
 

@@ -35,7 +35,7 @@ WAIT: Final = 30
 """Seconds that one SSH command waits on the node for an activation's end."""
 
 START_TIMEOUT: Final = trials.ARM_DELAY / 3
-"""Seconds during which an activation is ordered again that has not reached the node."""
+"""Seconds during which the command that starts an activation is sent again if it has not reached the node."""
 
 BUSY_INTERVAL, BUSY_TIMEOUT = 5.0, 300.0
 """Seconds between and for attempts while another activation holds NixOS's lock, which does not wait by itself."""
@@ -60,7 +60,8 @@ class Activation:
 
 
 def unit_of(work: NodeWork, toplevel: str, action: str) -> str:
-    """The unit's name contains the system, so that an old unit of another activation is not mistaken for this one."""
+    """Return the name of an activation's unit. It contains the system, so that an old unit of another activation is not
+    mistaken for this one."""
     return f"plasmatui-update-{work.mark}-{action}-{toplevel.rpartition('/')[2][:8]}.service"
 
 
@@ -78,8 +79,8 @@ async def activate(work: NodeWork, toplevel: str, action: str) -> Activation:
 async def activate_between(
     work: NodeWork, toplevel: str, action: str, before: Argvs = (), after: Argvs = ()
 ) -> Activation:
-    """The same with programs before and after it, in one SSH command. The caller releases the unit with its next
-    command: in this one, its result could be lost with the connection.
+    """Activate a system as `activate` does, with programs before and after it, in one SSH command. The caller releases
+    the unit with its next command: in this one, its result could be lost with the connection.
 
     Raises:
         NodeFailedError: `NOT_BEGUN`: another activation did not end in time, or the node refused this one;
@@ -109,7 +110,7 @@ async def start(
     *,
     silence: float = 0.0,
 ) -> Activation | None:
-    """Start an activation and follow it. Return, and raise, as `ended`."""
+    """Start an activation and follow it. Its result and its errors are those of `ended`."""
     same_bus = () if action == "boot" else (Guard(switching.same_bus_argv(toplevel)),)
     launch = (release_argv(unit), Guard(trials.activate_argv(unit, toplevel, action)))
     work.progress("switch-to-configuration is running")
@@ -149,7 +150,7 @@ async def ended(
     """Follow the unit until it ends. Return None if the node knows no such unit.
 
     Args:
-        silence: seconds after which to give up on a node that does not answer; 0: the step's limit, unless the node
+        silence: seconds after which to give up on a node that does not answer; 0: the step's timeout, unless the node
             is seen to be down.
         known: the results of a first check.
 
@@ -197,8 +198,8 @@ async def _is_lost(work: NodeWork, silent_for: float, silence: float) -> bool:
 
 
 async def require_activated(work: NodeWork, done: Activation, before: NodeHealth) -> None:
-    """Same as `require_success`, for an activation that the health gate follows: that waits for failed units to
-    recover. It cannot see a start job that has failed, so such a unit must run by now."""
+    """Check an activation as `require_success` does, when the health gate follows it. The gate waits for failed units
+    to recover. It cannot see a start job that has failed, so such a unit must run by now."""
     outcome = done.outcome
     unstarted = [name for name in outcome.unstarted if not before.excuses(name)]
     units = await read_units(system(work), unstarted, LIMIT) if unstarted else Units()

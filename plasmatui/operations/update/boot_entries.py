@@ -22,7 +22,7 @@ NO_ONE_TIME_BOOT = "its boot loader has no one-time boot"
 
 
 def profile_argv(target: Target) -> Required:
-    """Point the system profile to a system."""
+    """Return the command that points the system profile to a system."""
     number = target.number
     return Required(generations.choose_argv(number) if number else generations.set_profile_argv(target.system))
 
@@ -41,7 +41,8 @@ async def _write_loader(work: NodeWork, default: str, before: Argvs) -> Loader:
 
 async def boot_once(work: NodeWork, change: Change, state: BootState) -> None:
     """Write entries for the old and the new system, keep the old one as the default, and select the new one for one
-    boot. Without such a way back, the new system becomes the default if the order allows it, and the record says so.
+    boot. If the boot loader cannot do that, the new system becomes the default if the operation allows it, and the
+    record says so.
 
     Raises:
         NodeFailedError: `NO_WAY_BACK`; "bootloader-failed": there is no entry for the new system.
@@ -118,8 +119,8 @@ async def make_default(work: NodeWork, target: Target, runs: str) -> None:
 
 
 async def force_default(work: NodeWork, target: Target, runs: str) -> None:
-    """Do the same as `make_default` for a system that has an entry already. If its boot loader cannot be written, as
-    with a full /boot, only the default is changed, which needs no room. The record then says so.
+    """Make a system that has an entry already the default, as `make_default` does. If its boot loader cannot be
+    written, as with a full /boot, only the default is changed, which needs no free space. The record then says so.
 
     Raises: as `make_default`.
     """
@@ -151,7 +152,8 @@ async def force_default(work: NodeWork, target: Target, runs: str) -> None:
 
 
 async def _overwrite_grub_default(work: NodeWork, entry_id: str) -> None:
-    """The next system that writes the menu makes itself the default again."""
+    """Change only the default entry in GRUB's menus. The next system that writes the menu makes itself the default
+    again."""
     host = system(work)
     listed = await ask(host, grub.MENUS_ARGV, limit=LIMIT)
     for path in listed.out.decode(errors="replace").split():

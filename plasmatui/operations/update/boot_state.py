@@ -1,4 +1,4 @@
-"""What decides whether a node reboots for a system, and whether it can return: read with one SSH command."""
+"""Reads, with one SSH command, what decides whether a node reboots for a system, and whether it can roll back."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
 
 NO_WAY_BACK: Final = "no-way-back"
-"""Id of the error of a node that is not rebooted, because it could not return."""
+"""Id of the error of a node that is not rebooted, because it could not roll back."""
 
 
 @dataclass(frozen=True)
@@ -52,12 +52,13 @@ class BootState:
 
 
 def refusal(why: str) -> str:
-    """Return the words for a reboot that is not done, because it has no way back."""
+    """Return the message for a reboot that is refused, because it could not be rolled back."""
     return f"there is no rollback if its reboot fails: {why}. To reboot it anyway, add --without-way-back"
 
 
 def changes_argvs(toplevel: str) -> tuple[Sequence[str], ...]:
-    """Print the parts of the booted system and of another one on the node; see `parse_changes`."""
+    """Return the commands that print the boot parts of the booted system and of another one on the node; see
+    `parse_changes`."""
     return (*boot_parts.node_argvs(boot_parts.BOOTED), *boot_parts.node_argvs(toplevel))
 
 

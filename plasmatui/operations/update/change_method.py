@@ -1,4 +1,4 @@
-"""What a change of system rests on: how it is done, the way back, and the target."""
+"""What a change of system rests on: how it is done, the old system for a rollback, and the target."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Purpose(Enum):
     """Services that ran unhealthy before may stay so."""
 
     RESCUE = "rescue"
-    """A person rolls an unhealthy node back: the target stays, and the order fails."""
+    """A person rolls an unhealthy node back: the target stays, and the operation fails."""
 
     ATTEMPT = "attempt"
     """`recover` tries whether the target helps: it is undone."""
@@ -38,10 +38,10 @@ class Method:
     """How a node gets another system.
 
     Attributes:
-        next_boot: the system only becomes the boot default. Nothing is disturbed, and nothing tried.
+        next_boot: the system only becomes the boot default. Nothing is disrupted, and nothing tried.
         drain, any_time: see `rolling_steps.Rolling`.
         settle, soak: seconds that the node may take to become healthy, and that it must stay so.
-        confirm: seconds after which a node that is not reached goes back by itself.
+        confirm: seconds after which a node that is not reached rolls back by itself.
         lifecycle: what the node shows meanwhile.
         without_way_back: a person allows a reboot from which the node cannot return by itself.
         ignore_units: patterns of units whose failure a person accepts.
@@ -78,7 +78,8 @@ class Method:
 
     @property
     def may_go_without_way_back(self) -> bool:
-        """An unhealthy node loses little if it cannot return to the system that it runs."""
+        """Whether the node may be rebooted even if it could not roll back. An unhealthy node loses little if it cannot
+        return to the system that it runs."""
         return self.without_way_back or self.purpose is not Purpose.CHANGE
 
 
@@ -86,7 +87,7 @@ class OldSystem(msgspec.Struct, frozen=True):
     """What a node ran before a change, and returns to.
 
     Attributes:
-        number: the generation that the system profile points to after going back.
+        number: the generation that the system profile points to after a rollback.
         default: the system that boots unless the new one is chosen: the running one, if it has a boot entry.
         running: the system that ran; with `specialisation`, that part of `default`.
     """
@@ -128,7 +129,7 @@ class Change:
         before: the node's health before the change.
         boot_changes: what a boot of `runs` would have changed when the change began.
         found: the node when the change began; None if a version up to 0.6.0 began it.
-        boots_on_trial: a reboot with a way back follows.
+        boots_on_trial: a reboot follows that can be rolled back.
     """
 
     method: Method

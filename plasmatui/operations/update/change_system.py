@@ -1,8 +1,8 @@
-"""The one way to change a node's system. `update`, `rollback` and `recover` only choose the target.
+"""The one way to change a node's system. The update, rollback and recover operations only choose the target.
 
-The target is pinned against garbage collection, the node is drained, and the system is tried with a way back: a `test`
-activation with the node's own timer, or a one-time boot. It becomes permanent only after the health gate, and is
-marked as good or rejected. Until then a reboot returns to the old system.
+The target is pinned against garbage collection, the node is drained, and the system is tried so that it can be rolled
+back: a `test` activation with the node's own timer, or a one-time boot. It becomes permanent only after the health
+gate, and is marked as good or rejected. Until then a reboot returns to the old system.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ def pin_step(node: str) -> Step:
 
 
 def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
-    """Return the steps of `change_system`. Those of the way back run only if the new system is unhealthy."""
+    """Return the steps of `change_system`. Those of the rollback run only if the new system is unhealthy."""
     ssh = f"ssh {node} "
     read = Step(
         "read-running",
@@ -169,7 +169,7 @@ async def pinned(work: NodeWork, target: Target) -> AsyncIterator[None]:
 
 
 async def _unpin(work: NodeWork) -> None:
-    if system(work).connected or not work.committed:  # a node that was lost would only make the order wait
+    if system(work).connected or not work.committed:  # a node that was lost would only delay the operation
         with work.uncancelled(), contextlib.suppress(CommandError):
             await ask(system(work), system_history.UNPIN_ARGV, limit=LIMIT)
             work.audit(f"ssh {work.node} {shown(system_history.UNPIN_ARGV)}", before="", after="")
@@ -181,11 +181,11 @@ async def change_system(
     """Give the node another system, or leave it with the one that it runs. Call it inside `pinned`.
 
     Args:
-        state: the node's, if it was read just now. entry_limit: see `loader.no_way_back`.
+        state: the node's boot state, if it was read just now. entry_limit: see `loader.no_way_back`.
 
     Raises:
         NodeFailedError: with the reason, and what the node runs now.
-        NodeLeftError: the operation was cancelled before the node was disturbed.
+        NodeLeftError: the operation was cancelled before the node was disrupted.
     """
     if any(map(work.history.was_begun, _DISTURBING)):
         work.commit()
@@ -321,8 +321,8 @@ async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError)
 
 
 async def _leave_unchanged(work: NodeWork, change: Change, error: NodeFailedError) -> NodeFailedError:
-    """Remove timer and profile of a change whose activation was not begun. No other activation is tried: the same
-    lock or check would stop it."""
+    """Remove the timer and restore the profile after a change whose activation never started. No other activation is
+    tried: the same lock or check would stop it."""
     old = change.old
     try:
         if work.history.begun("arm"):

@@ -1,4 +1,4 @@
-"""What a change of system will do to a node: whether it reboots, how it can return, which services restart, and what
+"""What a change of system will do to a node: whether it reboots, how it can roll back, which services restart, and what
 a reboot or a new SSH port needs from a person."""
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def with_consequences(
     contract: Contract,
     options: Mapping[str, Any] | None = None,
 ) -> NodePlan:
-    """Add to a plan whether the node reboots, and its way back. Leave it out if it must not reboot.
+    """Add to a plan whether the node reboots, and how it can roll back. Skip the node if it must not reboot.
 
     Args:
         state: None if the new system is not built yet.
@@ -115,8 +115,8 @@ async def with_restarts(plan: NodePlan, method: Method, toplevel: str, site: Sit
 def warnings(
     order: UpdateOrder, options: Mapping[str, Any], reboots: Reboot, ssh_port: int, *, unlocks: bool = False
 ) -> tuple[str, ...]:
-    """Return what a person must know before a node gets this configuration. It is reached on `ssh_port` now.
-    `unlocks`: the engine can open its disk."""
+    """Return what a person must know before a node gets this configuration. It is reached on `ssh_port` now. `unlocks`
+    means that the engine can open its disk."""
     found = []
     ports = options.get(_PORTS)
     # A forwarded port is not sshd's own, so only a node that is reached on 22 is known to lose its login.

@@ -1,5 +1,5 @@
-"""What the engine remembers of a node's generations. Their marks lie on the node's root file system, which cannot be
-read when the node no longer boots."""
+"""What the engine remembers of a node's generations. Their marks are stored on the node's root file system, which
+cannot be read when the node no longer boots."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ async def observe_nixos(node: str, site: Site) -> SystemFacts:
 
 
 def nixos_facts(node: str, site: Site, ran: Completed) -> SystemFacts:
-    """The same from the result of `FACTS_ARGV`."""
+    """Record and return what the node runs, from the result of `FACTS_ARGV`. Raises as `observe_nixos`."""
     identity, facts = facts_of(node, ran)
     site.ledger.tell(node, "ssh", FactsSeen(identity, facts))
     return _nixos(node, facts)

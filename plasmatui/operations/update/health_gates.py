@@ -29,8 +29,8 @@ from plasmatui.remote.units import read_units
 
 async def pass_gate(work: NodeWork, change: Change, step: str, *, last: bool) -> str:
     """Run a step that waits until the node is healthy. Return what is still wrong on a node that is being rescued, or
-    "". `last`: no reboot can follow."""
-    # Once the system is verified, the node may have its work again, and must not be taken back without a drain.
+    "". `last` means that no reboot can follow."""
+    # Once the system is verified, the node may have its work again, and must not be rolled back without a drain.
     if work.history.was_done("verify-system") and work.history.was_done(step):
         work.done_before(step)
     else:
@@ -70,7 +70,8 @@ async def _gate(work: NodeWork, change: Change, *, last: bool) -> str:
 
 
 async def judge_units_now(work: NodeWork, change: Change) -> None:
-    """Judge the units that were to be judged after a reboot, when it turns out that this has no way back."""
+    """Check the units that were to be checked after a reboot, when it turns out that the reboot cannot be rolled
+    back."""
     if change.boots_on_trial and work.history.begun("see-health"):
         await wait_healthy(work, on_trial(work, change), change.before, change.method.settle, judge=regressions)
         await _require_started(work, change)
@@ -85,13 +86,14 @@ async def _require_started(work: NodeWork, change: Change) -> None:
     for name in names:
         unit = units.get(name)
         stopped = unit is None or unit.active == "inactive"
-        # A job that has run in this boot may have ended well, and systemd unloads a unit that nothing wants.
+        # A job that has run in this boot may have succeeded, and systemd unloads a unit that nothing wants.
         if stopped and not (booted and (unit is None or unit.run)):
             raise NodeFailedError("activation-failed", f"{work.node}: unit {name} did not start. {how_to_ignore(name)}")
 
 
 def _unless_its_unit_failed(judge: Judge, sample: Sample, before: NodeHealth) -> list[Problem]:
-    """The unit of a service may need the new kernel too, and the node's other services may need that one."""
+    """Return what `judge` finds, or nothing if the unit of a service has failed. The unit of a service may need the new
+    kernel too, and the node's other services may need that one."""
     return [] if any(sample.unit_state(name) == "failed" for name in sample.services) else judge(sample, before)
 
 

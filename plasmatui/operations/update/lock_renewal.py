@@ -23,10 +23,11 @@ from plasmatui.operations.runner.node_work import NodeWork
 from plasmatui.operations.runner.site_access import Site
 
 OLD: Final = 7 * 86400.0
-"""Age of a generated flake's packages from which a plan offers new ones, also if it has other changes."""
+"""Age in seconds of a generated flake's packages from which a plan offers new ones, even if it has other changes."""
 
 STALE: Final = 31 * 86400.0
-"""Age from which the newest nixpkgs of a branch suggests that its release has ended. A living one moves every week."""
+"""Age in seconds from which the newest nixpkgs of a branch suggests that its release has ended. A living one moves
+every week."""
 
 MAX_NAMED: Final = 6
 
@@ -34,14 +35,14 @@ STEP = "write-lock"
 
 
 def lock_steps(order: UpdateOrder) -> tuple[Step, ...]:
-    """Return the step of `keep_lock`, if the order renews the lock."""
+    """Return the step of `keep_lock`, if the operation renews the lock."""
     text = "Save the renewed flake.lock (done once, by the first node that is updated)"
     step = Step(STEP, text, f"write {lockfile.NAME}", 60.0, effect=Effect.HARMLESS, repeatable=True)
     return (step,) if order.renew_lock else ()
 
 
 def not_renewed(order: UpdateOrder) -> str:
-    """Return why an order that is to renew the lock cannot do so, or ""."""
+    """Return why an operation that is to renew the lock cannot do so, or ""."""
     flake = flake_of(order)
     if not order.renew_lock:
         return ""

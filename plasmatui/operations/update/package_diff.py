@@ -51,7 +51,6 @@ COMPARISON_TIMEOUT: Final = 10.0
 """Seconds for which the plan of a rollback waits for its packages. nix lists a system in less than one."""
 
 MOST_TOLD: Final = 12
-"""Maximum number of packages that a plan lists."""
 
 MOST_LOGGED: Final = 500
 
@@ -109,8 +108,8 @@ async def _read_options(work: NodeWork) -> dict[str, Any]:
 async def with_changes(
     order: UpdateOrder, method: Method, plans: Sequence[NodePlan], site: Site
 ) -> tuple[NodePlan, ...]:
-    """Build every node's system, and add to the plans what it changes. Leave out a node that would get another host's
-    system, or that has no way back. If nobody reads the plan, the operation builds instead."""
+    """Build every node's system, and add to the plans what it changes. Skip a node that would get another host's
+    system, or that could not roll back. If nobody reads the plan, the operation builds instead."""
     contract = Contract(order, site)
     plans = [plan if plan.skipped else with_consequences(plan, method, None, contract) for plan in plans]
     taking = [plan for plan in plans if not plan.skipped]
@@ -134,7 +133,7 @@ def _with_their_nodes(
 
 
 class _Preview:
-    """Builds and compares the systems of a plan. `notes`, `details`: the nodes for each group of texts."""
+    """Builds and compares the systems of a plan. `notes` and `details` have the nodes for each group of texts."""
 
     def __init__(self, order: UpdateOrder, method: Method, site: Site, count: int) -> None:
         self.notes: dict[tuple[str, ...], set[str]] = {}
@@ -262,5 +261,5 @@ def _reason(error: Exception, node: str) -> str:
 
 
 def _compare(old: bytes, new: bytes) -> Changes:
-    """Raises: OutputError."""
+    """Compare two closures as nix has printed them. Raises `OutputError`."""
     return compare(parse_closure(old.decode(errors="replace")), parse_closure(new.decode(errors="replace")))

@@ -28,7 +28,7 @@ from plasmatui.remote.batch import Guard, Question, Required, ask_batch
 from plasmatui.remote.facts import FACTS_ARGV
 
 SILENCE = 180.0
-"""Extra seconds, after the rollback timer fires, for a silent node to come back."""
+"""Extra seconds, after the rollback timer fires, for an unreachable node to come back."""
 
 PACE = 1.0
 
@@ -49,7 +49,7 @@ def back_unit(work: NodeWork) -> str:
 
 
 def silence(method: Method) -> float:
-    """Return the seconds that a silent node gets to come back without help."""
+    """Return the seconds that an unreachable node gets to come back without help."""
     return trials.ARM_DELAY + method.confirm + SILENCE
 
 
@@ -135,8 +135,8 @@ async def try_new(work: NodeWork, change: Change) -> None:
 
 
 async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
-    """Arm the rollback timer, activate, and disarm the timer when the node answers. `begin`: now. Raises: as
-    `try_new`."""
+    """Arm the rollback timer, activate, and disarm the timer when the node answers. `begin` is the present time. Raises
+    as `try_new`."""
     await work.act("arm", lambda: _arm(work, change))
     outcomes: list[Outcome] = []
     await work.act("test", lambda: _test(work, change, outcomes, begin), seen=lambda: _tested(work, change, outcomes))
@@ -169,7 +169,7 @@ async def _void(work: NodeWork, change: Change) -> None:
     armed, disarmed = work.history.last("arm"), work.history.last("disarm")
     if armed is None or (disarmed is not None and disarmed.result is not None):
         return
-    went_back = await _went_back(work, change)  # for a silent node, the steps wait
+    went_back = await _went_back(work, change)  # for an unreachable node, the steps wait
     if went_back and armed.result is not None:
         work.log("the node rolled back while no engine was running, so the new system will be tried again")
         work.history.forget("arm", "test")
@@ -184,7 +184,7 @@ async def _arm(work: NodeWork, change: Change) -> None:
 
 async def _test(work: NodeWork, change: Change, outcomes: list[Outcome], begin: float) -> None:
     timer_is_lost = on_trial(work, change).was_reset(await observe_own(work, change))
-    # The guard may have made the node wait, or this host stood still: the timer may fire before the trial begins.
+    # The guard may have made the node wait, or this host was paused: the timer may fire before the trial begins.
     if timer_is_lost or work.site.stood_still(begin) or time.time() - work.history.begun("arm") > REARM:
         await _arm(work, change)
     done = await start(work, trial_unit(work), change.runs, "test", silence=silence(change.method))
@@ -210,7 +210,7 @@ async def _judge(work: NodeWork, change: Change, done: Activation | None, outcom
 
 
 async def _answers(work: NodeWork, change: Change) -> None:
-    """Open a new connection. The old one may still work when the node accepts no new ones.
+    """Check that the node accepts a new SSH connection. The old one may still work when the node accepts no new ones.
 
     Raises:
         NodeFailedError: "ssh-lost": the node did not answer, whether or not it rolled back by itself.

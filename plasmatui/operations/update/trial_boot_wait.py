@@ -1,4 +1,5 @@
-"""Waits for the boot of a system on trial. If the machine never came to start it, a power cycle gives it its trial."""
+"""Waits for the boot of a system on trial. If the machine never got as far as starting it, a power cycle gives it its
+trial."""
 
 from __future__ import annotations
 

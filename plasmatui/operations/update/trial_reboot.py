@@ -1,4 +1,5 @@
-"""Reboots into a new kernel with a way back: boot it once, watch it, and only then make it the default."""
+"""Reboots into a new kernel so that it can be rolled back: boot it once, watch it, and only then make it the
+default."""
 
 from __future__ import annotations
 
@@ -42,11 +43,12 @@ BACK_LIMIT = 1800.0
 """Seconds from the reboot to SSH. Servers test their memory for minutes."""
 
 INHIBIT_DELAY = 6.0
-"""Seconds after which an ordered reboot has begun: programs may delay it by five (logind.conf, InhibitDelayMaxSec)."""
+"""Seconds after which a requested reboot has begun: programs may delay it by five (logind.conf, InhibitDelayMaxSec)."""
 
 _REBOOT = ("systemctl", "reboot")
 _REBOOT_PAST_LOGIND = ("systemctl", "start", "--no-block", "--job-mode=replace-irreversibly", "reboot.target")
-"""The same orderly shutdown. Without polkit, logind 257 refuses root even with `--check-inhibitors=no`."""
+"""An orderly reboot that does not ask logind. Without polkit, logind 257 refuses root even with
+`--check-inhibitors=no`."""
 
 NOT_NEEDED = "nothing that a reboot changes"
 
@@ -191,7 +193,7 @@ async def read_boot_id(work: NodeWork) -> str:
 
 
 async def reboot(work: NodeWork, boot: str = "") -> None:
-    """Order the end of the boot with the id `boot`. A new id shows later that it happened."""
+    """Tell the node to reboot, which ends the boot with the id `boot`. A new id shows later that it happened."""
     await require_command_ended(work)
     work.commit()
     remember_boot(work)
@@ -212,7 +214,7 @@ def _reboot_argv(work: NodeWork) -> tuple[str, ...]:
 
 
 async def _reboot_if_unheard(work: NodeWork, boot: str) -> None:
-    """Order the reboot again if the same boot goes on, and has not begun to shut down."""
+    """Send the reboot command again if the same boot continues, and has not begun to shut down."""
     from plasmatui.remote.host import BOOT_ID, SHORT
 
     goes_on = Guard(("sh", "-c", "systemctl is-system-running | grep -qvx stopping"))
@@ -236,7 +238,7 @@ async def _reboot_if_unheard(work: NodeWork, boot: str) -> None:
 
 
 async def rebooted(work: NodeWork, before: str) -> bool:
-    """Whether a reboot that was ordered before the engine restarted is in progress or done."""
+    """Whether a reboot that was requested before the engine restarted is in progress or done."""
     try:
         return await read_boot_id(work) != before
     except CommandError:

@@ -17,7 +17,8 @@ def on_trial(work: NodeWork, change: Change) -> Subject:
 
 
 async def observe_own(work: NodeWork, change: Change, facts: SystemFacts | None = None) -> SystemFacts:
-    """Return what the node runs. Each step calls this before it changes the node's system, or reboots it.
+    """Check that nobody else has given the node a system, and return what it runs. Each step calls this before it
+    changes the node's system, or reboots it.
 
     Raises:
         NodeFailedError: "generation-drift": somebody else has given it a system.
@@ -29,7 +30,7 @@ async def observe_own(work: NodeWork, change: Change, facts: SystemFacts | None 
 
 
 async def require_on_trial(work: NodeWork, change: Change, facts: SystemFacts | None = None) -> None:
-    """The same as `observe_own`, for a node that must still run the new system. Raises: also as `require_subject`."""
+    """Check that the node still runs the new system. Raises as `observe_own` and `require_subject`."""
     await require_subject(work, on_trial(work, change), await observe_own(work, change, facts))
 
 
